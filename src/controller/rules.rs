@@ -234,12 +234,12 @@ fn election_result(seen: &Observed<'_>, result: Result<Update, NoElection>) -> D
     }
 }
 
+/// Refuses the proposals that change nothing. None of them may leave a master waiting for a replica outside the set;
+/// see `docs/design/controller.md`.
 fn check_set(seen: &Observed<'_>, master: i64, master_epoch: i32, set: &SyncStateSet) -> Result<(), Reply> {
     let group = &*seen.group;
     let failed = |remark: &'static str| Err(Reply::refused(result::CONTROLLER_ALTER_FAILED, remark));
-    let reject = |code: i32, why: String| {
-        Err(Reply::refused(code, format!("Rejecting alter syncStateSet request because {why}")))
-    };
+    let reject = |code: i32, why: String| Err(rejection(code, &why));
     if group.is_absent() {
         return failed(UNKNOWN_GROUP);
     }
@@ -266,15 +266,6 @@ fn check_set(seen: &Observed<'_>, master: i64, master_epoch: i32, set: &SyncStat
         let why = format!("the current syncStateSet epoch is:{{{}}}, not {{{}}}", group.set_epoch, set.epoch);
         return reject(result::CONTROLLER_FENCED_SET_EPOCH, why);
     }
-    for id in &set.members {
-        if !group.replicas.contains_key(id) {
-            return reject(result::CONTROLLER_INVALID_REPLICAS, format!("the replicas {{{id}}} don't exist"));
-        }
-        // A refusal keeps the replicas that the master drops electable, so only a certain newcomer is checked.
-        if !is_ahead && !group.sync_state_set.contains(id) && !seen.is_alive(*id) {
-            return reject(result::CONTROLLER_BROKER_NOT_ALIVE, format!("the replicas {{{id}}} don't alive"));
-        }
-    }
     if !set.members.contains(&master) {
         let why = format!("the newSyncStateSet don't contains origin leader {{{master}}}");
         return reject(result::CONTROLLER_ALTER_FAILED, why);
@@ -282,22 +273,36 @@ fn check_set(seen: &Observed<'_>, master: i64, master_epoch: i32, set: &SyncStat
     Ok(())
 }
 
+/// Takes the proposed set without the members that are unfit. Even then the set epoch rises, or the master would keep
+/// waiting for those replicas, and stop acknowledging when one dies.
 fn admit(seen: &Observed<'_>, set: &SyncStateSet, target: Option<Target>) -> Decision {
+    let group = &*seen.group;
+    let unknown: BTreeSet<i64> =
+        set.members.iter().copied().filter(|id| !group.replicas.contains_key(id)).collect();
+    // If the master's set is newer than ours, a replica that we lack may be a member already.
+    let is_dead = |id: &i64| set.epoch == group.set_epoch && !seen.is_alive(*id);
+    let dead: BTreeSet<i64> =
+        set.members.difference(&group.sync_state_set).copied().filter(is_dead).collect();
     let lacking = false_newcomers(seen, &set.members, target);
-    // Even a refusal raises the set epoch, or the master would keep waiting for those replicas.
-    let decision =
-        alter_set(&seen.group, &SyncStateSet { members: &set.members - &lacking, epoch: set.epoch });
-    if lacking.is_empty() {
+    let members = &set.members - &(&(&unknown | &dead) | &lacking);
+    let decision = alter_set(group, &SyncStateSet { members, epoch: set.epoch });
+    let refusal = if let Some(id) = unknown.first() {
+        rejection(result::CONTROLLER_INVALID_REPLICAS, &format!("the replicas {{{id}}} don't exist"))
+    } else if let Some(id) = dead.first() {
+        rejection(result::CONTROLLER_BROKER_NOT_ALIVE, &format!("the replicas {{{id}}} don't alive"))
+    } else if !lacking.is_empty() {
+        let ids = id_list(&lacking);
+        let remark =
+            format!("the replicas {{{ids}}} lack the master's log; see `raft-namesrv controller status`");
+        Reply::refused(result::CONTROLLER_INVALID_REPLICAS, remark)
+    } else {
         return decision;
-    }
-    let remark = format!(
-        "the replicas {{{}}} lack the master's log; see `raft-namesrv controller status`",
-        id_list(&lacking)
-    );
-    Decision {
-        reply: Reply::refused(result::CONTROLLER_INVALID_REPLICAS, remark).with("newSyncStateSetEpoch", "0"),
-        ..decision
-    }
+    };
+    Decision { reply: refusal.with("newSyncStateSetEpoch", "0"), ..decision }
+}
+
+fn rejection(code: i32, why: &str) -> Reply {
+    Reply::refused(code, format!("Rejecting alter syncStateSet request because {why}"))
 }
 
 fn alter_set(group: &ControlledGroup, set: &SyncStateSet) -> Decision {

@@ -28,7 +28,26 @@ fn only_cleaning_a_member_raises_the_set_epoch() {
 #[test]
 fn only_new_members_must_be_alive() {
     assert_eq!(set_epoch_after(&[1, 2, 3], &alter(1, 1, &[1, 2], 5)), Ok(6));
-    assert_eq!(set_epoch_after(&[1, 3], &alter(1, 1, &[1, 2], 5)), Err(2006));
+}
+
+/// The codes and remarks are Java's.
+#[test]
+fn refused_newcomer_is_left_out_of_a_new_set_epoch() {
+    let group = ControlledGroup { sync_state_set: [1].into(), set_epoch: 5, ..three() };
+    for (members, epoch, code, why, expected) in [
+        (&[1, 3][..], 5, 2006, "{3} don't alive", &[1][..]),
+        (&[1, 2, 3], 5, 2006, "{3} don't alive", &[1, 2]),
+        (&[1, 9], 5, 2003, "{9} don't exist", &[1]),
+        (&[-2, 1, 2, 3], 5, 2003, "{-2} don't exist", &[1, 2]),
+        (&[1, 3, 9], 9, 2003, "{9} don't exist", &[1, 3]),
+    ] {
+        let request = alter(1, 1, members, epoch);
+        let decision = Fleet::new(1, &group).ask(&request, &[heard(1, 0), heard(2, 0)]);
+        let remark = format!("Rejecting alter syncStateSet request because the replicas {why}");
+        assert_eq!((decision.reply.code, decision.reply.remark.as_deref()), (code, Some(&*remark)));
+        let after = decision.update.unwrap().group;
+        assert_eq!((Vec::from_iter(after.sync_state_set), after.set_epoch), (expected.to_vec(), epoch + 1));
+    }
 }
 
 #[test]
@@ -41,7 +60,6 @@ fn master_with_a_later_set_epoch_corrects_the_set() {
         (alter(1, 0, &[1], 9), 2000),
         (alter(1, 1, &[1], 4), 2001),
         (alter(1, 1, &[1], i32::MAX), 2001),
-        (alter(1, 1, &[1, 9], 9), 2003),
         (alter(1, 1, &[2], 9), 2013),
     ] {
         assert_eq!(set_epoch_after(&[1, 2], &request), Err(code), "{request:?}");

@@ -5,6 +5,7 @@ mod availability;
 pub(crate) mod broker;
 mod java_quirks;
 mod lost_logs;
+mod newcomers;
 mod plain;
 mod reported_faults;
 mod requests;

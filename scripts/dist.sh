@@ -57,7 +57,7 @@ tarball() {
 
 collect_files
 if [ "${1:-}" = --deb ]; then
-  PATH=$PATH:$cache/package/bin cargo deb --no-build --no-strip "${@:2}"
+  PATH=$PATH:$cache/package/bin cargo deb --package raft-namesrv --no-build --no-strip "${@:2}"
 else
   tarball
 fi

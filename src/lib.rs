@@ -52,7 +52,6 @@
     not(feature = "cli"),
     allow(dead_code, unused_imports, reason = "some helpers serve only the commands")
 )]
-#![cfg_attr(not(feature = "test-kit"), allow(unreachable_pub, reason = "only `test_kit` exports some items"))]
 
 pub mod admin;
 #[cfg(feature = "cli")]
@@ -71,7 +70,6 @@ mod remoting;
 mod run;
 mod security;
 pub mod server;
-#[cfg(feature = "test-kit")]
 #[doc(hidden)]
 pub mod test_kit;
 mod util;

@@ -82,7 +82,6 @@ pub(crate) async fn open(
 }
 
 /// Returns the directory of a node whose free space is `level`, and that loses no files.
-#[cfg(feature = "test-kit")]
 pub fn directory_with_space(
     marker: Arc<storage::marker::MarkerFile>,
     level: SharedLevel,

@@ -82,8 +82,7 @@ impl Credentials {
         })
     }
 
-    /// Returns credentials without files or TLS.
-    #[cfg(feature = "test-kit")]
+    /// Returns credentials without files or TLS, for `test_kit`.
     pub(crate) fn unencrypted() -> Self {
         let peers = PeerCredentials::unencrypted(b"secret");
         Self { server: None, notices: None, http: None, peers, watched: Vec::new() }

@@ -28,6 +28,7 @@ check_binary() {
   local program=$1
   check '  the allocator has its settings' prints 'Set conf value: narenas:2' \
     env _RJEM_MALLOC_CONF=confirm_conf:true "$program" --version
+  check '  the manual is in the binary' prints '^# Deploy' "$program" docs deployment
   pick_ports ';'
   spawn dev "$program" dev --port "$base_port" --data "$(mktemp -d "$work/data.XXXXXX")"
   check '  dev starts a healthy cluster' eventually 60 "$program" status --addr "$addresses"

@@ -2,15 +2,15 @@
 //! `cargo install` and the container image install only the binary.
 
 use super::{Failure, output};
+use crate::util::manual::{Page, page};
 
-/// Pairs each path relative to `docs/` with the file's text.
 macro_rules! pages {
     ($($path:literal),* $(,)?) => {
-        &[$(($path, include_str!(concat!("../../docs/", $path)))),*]
+        &[$(page!($path)),*]
     };
 }
 
-const PAGES: &[(&str, &str)] = pages![
+const PAGES: &[Page] = pages![
     "../CHANGELOG.md",
     "../CONTRIBUTING.md",
     "../README.md",
@@ -76,11 +76,12 @@ pub(super) struct Args {
 pub(super) fn run(args: &Args) -> Result<(), Failure> {
     let wanted = name(args.page.as_deref().unwrap_or("runbooks"));
     let wanted = ALIASES.iter().find(|(alias, _)| *alias == wanted).map_or(wanted, |(_, page)| *page);
-    let Some((_, text)) = PAGES.iter().find(|(path, _)| name(path) == wanted) else {
-        let names: Vec<_> = PAGES.iter().map(|(path, _)| name(path)).collect();
+    let Some(page) = PAGES.iter().find(|page| name(page.path) == wanted) else {
+        let names: Vec<_> = PAGES.iter().map(|page| name(page.path)).collect();
         let names = names.join(", ");
         return Err(Failure::arguments(format!("unknown page; choose one of: {names}")));
     };
+    let text = page.text().map_err(|e| Failure::refused(e.to_string()))?;
     Ok(output::text(text.trim_end())?)
 }
 

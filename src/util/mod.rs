@@ -4,6 +4,7 @@ pub mod budget;
 pub mod counter;
 pub(crate) mod deprecated_fields;
 pub(crate) mod dns;
+pub(crate) mod manual;
 pub(crate) mod near_miss;
 pub(crate) mod phrases;
 pub(crate) mod printable;

@@ -1,7 +1,8 @@
 //! `GET /`: the read-only web page. Its files are embedded in the binary, and it uses the JSON API.
 
+use crate::util::manual::page;
 use axum::Router;
-use axum::http::header;
+use axum::http::{HeaderName, StatusCode, header};
 use axum::routing::get;
 
 /// The page shows names chosen by any RocketMQ client, so the browser must run and load only our own files.
@@ -10,7 +11,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// Path, type and content.
-const FILES: [(&str, &str, &str); 27] = [
+const FILES: [(&str, &str, &str); 26] = [
     ("/", "text/html; charset=utf-8", include_str!("index.html")),
     ("/page/style.css", "text/css; charset=utf-8", include_str!("style.css")),
     ("/page/main.js", SCRIPT, include_str!("main.js")),
@@ -32,7 +33,6 @@ const FILES: [(&str, &str, &str); 27] = [
     ("/page/place.js", SCRIPT, include_str!("place.js")),
     ("/page/route.js", SCRIPT, include_str!("route.js")),
     ("/page/runbook.js", SCRIPT, include_str!("runbook.js")),
-    ("/page/alerts.md", "text/plain; charset=utf-8", include_str!("../../../docs/runbooks/alerts.md")),
     ("/page/table.js", SCRIPT, include_str!("table.js")),
     ("/page/timeline.js", SCRIPT, include_str!("timeline.js")),
     ("/page/topics.js", SCRIPT, include_str!("topics.js")),
@@ -41,14 +41,22 @@ const FILES: [(&str, &str, &str); 27] = [
 ];
 
 pub(super) fn router() -> Router {
-    FILES.into_iter().fold(Router::new(), |router, (path, content_type, content)| {
-        let head = [
-            (header::CONTENT_TYPE, content_type),
-            (header::CONTENT_SECURITY_POLICY, POLICY),
-            (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-            // The files change with an upgrade.
-            (header::CACHE_CONTROL, "no-cache"),
-        ];
-        router.route(path, get(move || std::future::ready((head, content))))
+    let alerts = async || match page!("runbooks/alerts.md").text() {
+        Ok(text) => Ok((head("text/plain; charset=utf-8"), text)),
+        Err(e) => Err((StatusCode::INTERNAL_SERVER_ERROR, e.to_string())),
+    };
+    let router = Router::new().route("/page/alerts.md", get(alerts));
+    FILES.into_iter().fold(router, |router, (path, content_type, content)| {
+        router.route(path, get(move || std::future::ready((head(content_type), content))))
     })
+}
+
+fn head(content_type: &'static str) -> [(HeaderName, &'static str); 4] {
+    [
+        (header::CONTENT_TYPE, content_type),
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        // The files change with an upgrade.
+        (header::CACHE_CONTROL, "no-cache"),
+    ]
 }

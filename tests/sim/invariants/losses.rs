@@ -28,8 +28,8 @@ pub(crate) const ROWS: [(Loss, &str); 9] = [
 
 #[test]
 fn every_excused_loss_is_in_the_manual() {
-    let (_, rest) =
-        include_str!("../../../docs/controller.md").split_once("### What no controller can prevent").unwrap();
+    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/controller.md")).unwrap();
+    let (_, rest) = page.split_once("### What no controller can prevent").unwrap();
     let (table, _) = rest.split_once("\n#").unwrap();
     for (loss, words) in ROWS {
         assert!(table.contains(words), "{loss:?} has no row");

@@ -20,6 +20,8 @@ flags=(
 )
 CARGO_ENCODED_RUSTFLAGS=$(IFS=$'\x1f' && echo "${flags[*]}")
 export CARGO_ENCODED_RUSTFLAGS
+# Without it, cargo would keep a binary that names an earlier commit with the same code.
+[ ! -e .git ] || export SOURCE_COMMIT=${SOURCE_COMMIT:-$(git rev-parse --short=12 HEAD)}
 # jemalloc runs only with pages of up to the size that it was built for. RHEL 8 has 64 KiB on arm64.
 [[ $target != aarch64-* ]] || export JEMALLOC_SYS_WITH_LG_PAGE=16
 

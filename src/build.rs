@@ -20,20 +20,15 @@ fn is_debug_build() -> bool {
     env::var_os("CARGO_CFG_DEBUG_ASSERTIONS").is_some()
 }
 
-/// A debug build does without, or every commit would compile it again. A vendored copy has no `.git` of its own.
+/// A debug build does without, or editing a unit test would compile the library too. A vendored copy has no `.git` of its own.
 fn checked_out() -> Option<String> {
     if is_debug_build() || !Path::new(".git").exists() {
         return None;
     }
-    let log = git(&["rev-parse", "--git-path", "logs/HEAD"])?;
-    if Path::new(&log).exists() {
-        println!("cargo::rerun-if-changed={log}");
+    // Not the git log: a commit that leaves the code as it is compiles nothing. Packaging sets the variable.
+    for code in ["Cargo.lock", "Cargo.toml", "src", "raft/src", "storage/src"] {
+        println!("cargo::rerun-if-changed={code}");
     }
-    git(&["rev-parse", "--short=12", "HEAD"])
-}
-
-fn git(arguments: &[&str]) -> Option<String> {
-    let output =
-        Command::new("git").args(arguments).output().ok().filter(|output| output.status.success())?;
-    Some(String::from_utf8(output.stdout).ok()?.trim().to_owned())
+    let output = Command::new("git").args(["rev-parse", "--short=12", "HEAD"]).output().ok()?;
+    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }

@@ -96,6 +96,10 @@ fn doubt(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
 
 /// Returns the last heartbeat of a replica that is running, or is waiting for a role.
 fn returned<'a>(seen: &Observed<'a>, id: i64) -> Option<&'a Heartbeat> {
-    let is_back = seen.sightings_of(id).any(|s| s.link == Link::Open && s.age < STARTING_GAPS.end);
+    let is_open = seen.sightings_of(id).any(|s| s.link == Link::Open && s.age < STARTING_GAPS.end);
+    // A member's restart is recorded. Without one, a gap means that its host is gone or hung, whatever its connection
+    // says, and that its log may have grown since its last heartbeat.
+    let may_be_starting = seen.has_restarted(id) || !seen.group.sync_state_set.contains(&id);
+    let is_back = is_open && (may_be_starting || seen.is_heard_lately(id));
     seen.newest(id).filter(|_| is_back).map(|sighting| &sighting.heartbeat)
 }

@@ -47,6 +47,22 @@ fn whole_group_restarts_in_any_order_and_the_longest_log_wins() {
     }
 }
 
+/// A connection outlives its host by 10 s, and a hung process for good.
+#[test]
+fn silent_member_has_not_returned_although_its_connection_is_open() {
+    for (restarted, third) in [(&[1][..], heard(3, 8_000)), (&[1], closed(3)), (&[1, 3], back(3, 100))] {
+        let fleet = Fleet::new(1, &restart(three(), restarted, &[]));
+        let sightings = [back(1, 100), heard(2, 8_000), third];
+        assert_eq!(fleet.elect(1, &sightings), None, "{sightings:?}");
+    }
+    let fleet = Fleet::new(1, &restart(three(), &[1, 2, 3], &[]));
+    assert_eq!(
+        fleet.elect(1, &[back(1, 100), heard(2, 8_000), heard(3, 8_000)]),
+        Some((1, 3)),
+        "they are starting"
+    );
+}
+
 #[test]
 fn restarted_slave_does_not_follow_a_master_that_is_not_heard() {
     let fleet = Fleet::new(1, &restart(three(), &[2], &[]));

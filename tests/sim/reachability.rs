@@ -1,6 +1,7 @@
 //! Tracks when each node was running and which peers it could reach, and so what it could know and decide.
 
 use crate::host::Moment;
+use crate::network::Disconnect;
 use crate::roster::Roster;
 use raft::NodeId;
 use std::collections::BTreeMap;
@@ -12,6 +13,9 @@ const MAJORITY_LOST_AFTER: Duration = Duration::from_secs(2);
 
 /// After a pause this long, a node does not trust a disconnect that predates it.
 const LONG_PAUSE: Duration = Duration::from_millis(3_200);
+
+/// What arrives this long after a pause did not queue during it. Just below the node's own 2 s.
+const BACKLOG_READ_WITHIN: Duration = Duration::from_millis(1_900);
 
 /// After this long without a majority, a node may have noticed the loss.
 const MAYBE_LOST_AFTER: Duration = Duration::from_millis(500);
@@ -63,17 +67,21 @@ impl Process {
         longest.max(self.running_time(from, to))
     }
 
-    /// Returns false if the process certainly lost its majority or had a long pause between `from` and `to`.
-    /// Isolation at startup does not count, because it had no majority to lose.
-    fn is_steady(&self, from: Moment, to: Moment) -> bool {
-        let longer = |intervals: &[(Moment, Moment)], than: Duration| {
+    /// Returns false if the process certainly lost its majority or had a long pause since the remote end
+    /// last sent. Isolation at startup does not count, because it had no majority to lose.
+    fn is_steady(&self, &Disconnect { last_sent, last_resent, at: to, .. }: &Disconnect) -> bool {
+        let longer = |intervals: &[(Moment, Moment)], than: Duration, from: Moment| {
             let before = |begin: &Moment| *begin <= self.started + SAMPLE_TOLERANCE;
             let mut later = intervals.iter().filter(|(begin, _)| !before(begin));
             later.any(|(begin, end)| *end > from && *end >= *begin + than && *begin + than < to)
         };
-        self.started <= from
-            && !longer(&self.isolated, MAJORITY_LOST_AFTER)
-            && !longer(&self.paused, LONG_PAUSE)
+        self.started <= last_sent
+            && !longer(&self.isolated, MAJORITY_LOST_AFTER, last_sent)
+            && !longer(
+                &self.paused,
+                LONG_PAUSE,
+                last_sent.max(last_resent.saturating_sub(BACKLOG_READ_WITHIN)),
+            )
     }
 
     fn distrusts_disconnects_until(&self) -> Moment {
@@ -187,14 +195,14 @@ impl Reachability {
         processes.map(|process| process.countable_idle(from, to)).max().unwrap_or_default()
     }
 
-    /// Whether a node neither lost its majority nor had a long pause between `from` and `to`. Borderline
+    /// Whether a node neither lost its majority nor had a long pause since the remote end last sent. Borderline
     /// cases count as steady.
-    pub(crate) fn is_steady(&self, node: NodeId, from: Moment, to: Moment) -> bool {
-        let processes = self.processes.get(&node).into_iter().flatten();
+    pub(crate) fn is_steady(&self, disconnect: &Disconnect) -> bool {
+        let processes = self.processes.get(&disconnect.node).into_iter().flatten();
         processes
             .rev()
-            .find(|process| process.started <= to)
-            .is_some_and(|process| process.is_steady(from, to))
+            .find(|process| process.started <= disconnect.at)
+            .is_some_and(|process| process.is_steady(disconnect))
     }
 
     /// Whether every node trusts disconnects at `now`.

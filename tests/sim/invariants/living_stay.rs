@@ -13,7 +13,8 @@
 //! a long partition. A connection that a node closes itself, or that dies with a node, does not count. A
 //! disconnect of the broker's previous process does count: a node may notice it late, just as the only node
 //! connected to the new process is lost. A disconnect caused by the node's own fault does not count: the
-//! broker must have sent on that connection since the node last lost its majority or had a long pause.
+//! broker must have sent on that connection since the node last lost its majority or had a long pause. If a
+//! partition outlasts the pause and then delivers a heartbeat and the close, the partition is the cause.
 //!
 //! Only an eviction removes a live broker on request: only a terminated process unregisters or has a successor. A
 //! broker is removed from its id at most once per role change.
@@ -171,9 +172,7 @@ impl LivingStay {
         let uncovered = broker.uncovered_since.map(|from| (from, removed.at)).or(broker.last_uncovered);
         let host_ids = self.host_ids.get(&removed.key).into_iter().flatten();
         let disconnects: Vec<_> = host_ids.flat_map(|host_id| disconnects(*host_id)).collect();
-        let counts = |disconnect: &&Disconnect| {
-            reachability.is_steady(disconnect.node, disconnect.last_sent, disconnect.at)
-        };
+        let counts = |disconnect: &&Disconnect| reachability.is_steady(disconnect);
         let last = disconnects.iter().filter(counts).map(|disconnect| disconnect.at).max();
         let excused = uncovered.is_some_and(|(from, to)| {
             let recent = removed.at <= to + REMOVAL_DELAY_MAX;

@@ -73,6 +73,8 @@ pub(crate) struct Disconnect {
     pub(crate) at: Moment,
     /// When the remote end last sent data over a working link.
     pub(crate) last_sent: Moment,
+    /// When the last data arrived that a partition had held back.
+    pub(crate) last_resent: Moment,
 }
 
 struct Listener {
@@ -252,7 +254,8 @@ impl Inner {
     fn record_disconnect(&mut self, number: u64, now: Moment) {
         let Some(wire) = self.wires.get(&number) else { return };
         let (node, host_id) = wire.direction(ACCEPTED);
-        let disconnect = Disconnect { node, at: now, last_sent: wire.last_sent() };
+        let disconnect =
+            Disconnect { node, at: now, last_sent: wire.last_sent(), last_resent: wire.last_resent };
         self.disconnects.entry((host_id, number)).or_insert(disconnect);
     }
 

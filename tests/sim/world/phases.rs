@@ -6,7 +6,7 @@ use crate::brokers::Broker;
 use crate::controlled::{ReplicaFaults, has_controller};
 use crate::dice::Dice;
 use crate::faults::Faults;
-use crate::invariants::dead_leave::SETTLE_TIME;
+use crate::invariants::dead_leave::{DeathKind, SETTLE_TIME};
 use crate::invariants::one_process::ALERT_DURATION;
 use crate::invariants::{guard_keeps, progress, topics};
 use crate::runbooks::{Runbook, Task};
@@ -326,18 +326,22 @@ impl World {
         let broker = &mut self.brokers[0];
         let mut keys: Vec<_> =
             broker.masters().map(|(master, version)| (master.key.clone(), version)).collect();
-        // If only the leader got the broker's last registration, the survivors must wait for its timeout.
         let live_broker = |key: &BrokerKey| self.record.lock().living.brokers.get(key).cloned();
         keys.retain(|(key, version)| {
             live_broker(key).is_some_and(|live| live.has_registered_except_at(*version, leader))
         });
         broker.die(self.now, true);
         let died = self.now;
-        let closed = keys
-            .into_iter()
-            .map(|(key, _)| key)
-            .filter(|key| self.record.lock().dead.closed_its_connections(key));
-        let closed: Vec<_> = closed.collect();
+        let mut closed = Vec::new();
+        for key in broker.keys() {
+            let dead = &mut self.record.lock().dead;
+            if !keys.iter().any(|(known, _)| *known == key) {
+                // Only the leader got the broker's last registration, so the survivors must wait for its timeout.
+                dead.deaths.entry(key).and_modify(|death| death.kind = DeathKind::Silent);
+            } else if dead.closed_its_connections(&key) {
+                closed.push(key);
+            }
+        }
         if broker_first {
             self.calm(between)?;
             self.node(leader).kill();

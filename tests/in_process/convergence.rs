@@ -145,6 +145,28 @@ async fn census_ends_early_if_all_topics_are_listed_or_the_marker_never_is() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "known fault: a census that ends below cluster version 7 is not repeated on its connection"]
+async fn topics_of_an_earlier_process_are_dropped_on_a_connection_that_outlasts_the_upgrade() {
+    let mut nodes = simulated::cluster_with(3, |config| config.known_version = ClusterVersion::SIXTH).await;
+    let _old = registered(&nodes, 2, &listing("b gone kept", 9)).await;
+    nodes::upgrade_next(&mut nodes).await;
+    let mut connection = Client::connect(nodes[2].address()).await;
+    let restarted = listing("b kept", 1);
+    for _ in 0..6 {
+        connection.done(&restarted.register()).await;
+    }
+    assert_eq!(routed(&nodes).await, "b gone kept");
+
+    nodes::upgrade_next(&mut nodes).await;
+    nodes::upgrade_next(&mut nodes).await;
+    nodes[0].settled().await;
+    for _ in 0..6 {
+        connection.done(&restarted.register()).await;
+    }
+    assert_eq!(routed(&nodes).await, "b kept");
+}
+
+#[tokio::test(start_paused = true)]
 async fn census_of_a_closed_connection_passes_to_another() {
     let nodes = simulated::cluster(1).await;
     let _old = registered(&nodes, 0, &listing("b gone kept", 1)).await;

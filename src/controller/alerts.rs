@@ -209,3 +209,22 @@ fn named(brokers: &[Name]) -> String {
     let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
     format!("{}{more}", shown.join(", "))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn alerts_end_30_seconds_after_the_last_refused_or_ignored_request() {
+        let (mut troubles, broker, start) = (Troubles::default(), Name::from("g"), Instant::now());
+        for at in [start, start + Duration::from_secs(5)] {
+            troubles.refuse(&broker, Refusal::UnknownIdentity, at);
+            troubles.ignore(broker.clone(), at);
+        }
+        for (ms, expected) in [(34_999, 1), (35_000, 0)] {
+            let now = start + Duration::from_millis(ms);
+            assert_eq!(troubles.summary(&RouteInfo::default(), now, 0).alerts(|_, _| true).len(), expected);
+            assert_eq!(troubles.summary_while_off(now).alerts(|_, _| true).len(), expected);
+        }
+    }
+}

@@ -43,10 +43,22 @@ pub(crate) fn healthy(node: &Node) -> Value {
 
 /// Waits until the cluster has exactly these alerts, and returns the node's view of it.
 pub(crate) fn alerted(node: &Node, keys: &[&str]) -> Value {
+    alerted_apart_from(node, keys, "")
+}
+
+/// Like [`alerted`], without waiting for an alert that ends only after a long time.
+pub(crate) fn alerted_apart_from(node: &Node, keys: &[&str], lingering: &str) -> Value {
     let start = Instant::now();
     loop {
         let shown: Value = until_exits(5, &format!("status --json --http {}", node.http())).parse().unwrap();
-        if shown["alerts"].as_array().unwrap().iter().map(|alert| &alert["key"]).eq(keys) {
+        if shown["alerts"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|alert| &alert["key"])
+            .filter(|key| *key != lingering)
+            .eq(keys)
+        {
             return shown;
         }
         assert!(start.elapsed() < PATIENCE, "timed out waiting for {keys:?}: {:#}", shown["alerts"]);

@@ -42,7 +42,7 @@ use storage::deliberate_bug::Bug;
 use world::{Outcome, World};
 
 /// Number of seeds in a plain test run. CI runs more with `make sim`.
-const SEEDS: u64 = 20;
+const SEEDS: u64 = 4;
 /// Number of seeds that run in parallel.
 const THREADS: usize = 2;
 

@@ -3,7 +3,7 @@
 use super::broker::{self, REPLICA_INFO, Replica, ask};
 use super::{NAME, SHORT_TIMEOUT, node, node_at, state, until_master, until_problem};
 use crate::leases::outlast;
-use crate::operator::{alerted, until_exits};
+use crate::operator::{alerted, alerted_apart_from, until_exits};
 use crate::process::{Node, failure_of, history, json_of, stdout_of};
 
 /// Asserts that a broker learns no role and changes nothing, whatever it asks.
@@ -84,5 +84,5 @@ async fn recovered_controller_without_a_master_waits_for_a_forced_election() {
         forced.master == Some(2) && forced.master_epoch > 1_000 && forced.set_epoch > 1_000_000,
         "{forced:?}"
     );
-    alerted(&node, &["single-copy", "unclean-election"]);
+    alerted_apart_from(&node, &["single-copy", "unclean-election"], "refused-brokers");
 }

@@ -10,6 +10,23 @@ use std::path::PathBuf;
 pub(super) struct Recording {
     pub(super) name: String,
     pub(super) steps: Vec<Step>,
+    /// Set if the recording cannot undo all that it does.
+    leaves_trace: Option<serde::de::IgnoredAny>,
+}
+
+impl Recording {
+    /// Whether it only sends requests about brokers and topics of its own. Lost brokers count toward the mass
+    /// eviction guard, and settings and KV namespaces outlast a recording.
+    pub(super) fn can_share_servers(&self) -> bool {
+        const LASTING: [i64; 2] = [100, 318];
+        let is_lasting =
+            |sent: &Frame| frame::decode(&sent.bytes()).is_ok_and(|sent| LASTING.contains(&sent.code));
+        self.leaves_trace.is_none()
+            && self
+                .steps
+                .iter()
+                .all(|step| step.op == Op::Request && !step.send.as_ref().is_some_and(is_lasting))
+    }
 }
 
 /// One step of a recording. Fields that its operation does not use are absent.

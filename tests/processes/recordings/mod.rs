@@ -16,7 +16,7 @@ mod servers;
 
 use crate::process::PATIENCE;
 use data::Recording;
-use servers::{Servers, Topology};
+use servers::{Servers, Spares, Topology};
 use std::net::UdpSocket;
 use std::time::{Duration, Instant};
 
@@ -48,10 +48,14 @@ fn lock_broker_ports(recording: &Recording) -> Option<UdpSocket> {
 fn play_in(topology: &Topology, folder: &str, recording: &Recording) {
     // Held until the servers are gone, because a controller repeats its notices.
     let _ports = lock_broker_ports(recording);
-    let servers = match folder {
+    let spares = Spares::shared();
+    // With more topologies, each replay also shows how new nodes answer.
+    let shares =
+        Topology::all() == [Topology::Spread] && folder != "controller" && recording.can_share_servers();
+    let servers = shares.then(|| spares.take(folder)).flatten().unwrap_or_else(|| match folder {
         "controller" => Servers::start(&["-DenableControllerInNamesrv=true"], topology),
         header_format => Servers::start(&["--serialize-type", header_format], topology),
-    };
+    });
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let differences = runtime.block_on(replay::replay(recording, &servers.addresses));
     let name = &recording.name;
@@ -60,6 +64,9 @@ fn play_in(topology: &Topology, folder: &str, recording: &Recording) {
         "{folder}/{name} differs ({topology:?}):\n  {}",
         differences.join("\n  ")
     );
+    if shares {
+        spares.keep_if_empty(folder, servers);
+    }
 }
 
 /// One test per recording.

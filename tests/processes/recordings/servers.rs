@@ -5,8 +5,9 @@
 //! `--test-threads=1`.
 
 use crate::binary;
-use crate::process::{Node, leader};
+use crate::process::{Node, leader, status};
 use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, Weak};
 use tempfile::TempDir;
 
 /// Which servers accept the connections in a recording.
@@ -38,12 +39,11 @@ impl Topology {
 pub(super) struct Servers {
     /// Connections are assigned to these round-robin.
     pub(super) addresses: Vec<SocketAddr>,
-    _nodes: Vec<Node>,
+    nodes: Vec<Node>,
     _dir: TempDir,
 }
 
 impl Servers {
-    /// Starts a new cluster, because a recording leaves state behind.
     pub(super) fn start(flags: &[&str], topology: &Topology) -> Self {
         let dir = TempDir::new().unwrap();
         let cluster = |size| binary::cluster(dir.path(), size, flags);
@@ -57,6 +57,34 @@ impl Servers {
             Topology::Follower => vec![nodes[(leader(&nodes) + 1) % nodes.len()].address],
             Topology::External(addresses) => addresses.clone(),
         };
-        Self { addresses, _nodes: nodes, _dir: dir }
+        Self { addresses, nodes, _dir: dir }
+    }
+}
+
+/// Clusters that are empty again after a replay, for the next one in the same folder. Starting a cluster costs more
+/// than most replays.
+#[derive(Default)]
+pub(super) struct Spares(Mutex<Vec<(String, Servers)>>);
+
+impl Spares {
+    /// A static value is never dropped, so the running replays own the spares, and the last one stops them.
+    pub(super) fn shared() -> Arc<Self> {
+        static SHARED: Mutex<Weak<Spares>> = Mutex::new(Weak::new());
+        let mut shared = SHARED.lock().unwrap();
+        let spares = shared.upgrade().unwrap_or_default();
+        *shared = Arc::downgrade(&spares);
+        spares
+    }
+
+    pub(super) fn take(&self, folder: &str) -> Option<Servers> {
+        self.0.lock().unwrap().extract_if(.., |(own, _)| own == folder).next().map(|(_, servers)| servers)
+    }
+
+    pub(super) fn keep_if_empty(&self, folder: &str, servers: Servers) {
+        let is_empty =
+            |node| status(node)["counts"].as_object().is_some_and(|all| all.values().all(|count| count == 0));
+        if servers.nodes.iter().all(is_empty) {
+            self.0.lock().unwrap().push((folder.to_owned(), servers));
+        }
     }
 }

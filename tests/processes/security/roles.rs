@@ -4,7 +4,7 @@ use super::{Authority, Files, connect, server_flags, signed, words};
 use crate::client::{registration, request};
 use crate::controller::broker::{self, Identity};
 use crate::controller::{LONG_TIMEOUT, ON};
-use crate::operator::{alerted, healthy, until_exits};
+use crate::operator::{alerted_apart_from, until_exits};
 use crate::process::{Node, all_ready, cluster_with, failure_of, get, metric, status, stdout_of, until};
 use raft_namesrv::access::signature::sign;
 use raft_namesrv::wire::{RemotingCommand, Serialization};
@@ -77,11 +77,12 @@ fn every_code_by_every_role_plain_and_with_tls() {
         }
     };
     try_all(None, Some(2));
-    alerted(&node, &["no-users"]);
+    // The sample heartbeats have found the controller off.
+    alerted_apart_from(&node, &["no-users"], "failover-suspended");
     for role in ROLES {
         files.add_user(&node, role);
     }
-    healthy(&node);
+    until("the node has users", || !status(&node)["alerts"].to_string().contains("no-users"));
     try_all(None, None);
     for (rank, role) in ROLES.into_iter().enumerate() {
         try_all(Some(role), Some(rank));

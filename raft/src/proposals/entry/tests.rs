@@ -246,7 +246,14 @@ fn largest_name_list_round_trips() {
 }
 
 #[test]
-fn largest_number_list_round_trips() {
+fn long_number_list_round_trips() {
+    let content = Content { character: 'a', name_characters: 100, number: 1 };
+    assert_round_trips(command(Large::StaticQueues, COMMAND_BYTES_MAX / 16, content));
+}
+
+#[test]
+#[ignore = "takes half a minute; CI runs it"]
+fn full_size_number_list_round_trips() {
     assert_largest_round_trips(Large::StaticQueues, COMMAND_BYTES_MAX * 99 / 100);
 }
 

@@ -41,19 +41,42 @@ fn child() {
 
 #[test]
 fn log_and_vote_survive_kill() {
-    let each = |hit: &Hit| hit.append.min(hit.vote).min(hit.truncate).min(hit.purge) > 5;
-    rounds("log", 150, 60, |hit| hit.in_flight > 30, each);
+    rounds("log", 20, 60, |_| true, |hit| hit.in_flight > 2);
 }
 
 #[test]
 fn snapshots_survive_kill() {
-    rounds("snapshots", 15, 700, |hit| hit.snapshot > 0, |_| true);
+    rounds("snapshots", 6, 700, |_| true, |hit| hit.snapshot > 0);
 }
 
 #[test]
 fn log_and_snapshots_survive_kill() {
-    let rare = |hit: &Hit| hit.append > 5 && hit.purge > 0 && hit.install > 0;
-    rounds("both", 35, 500, |hit| hit.in_flight > 10 && hit.snapshot > 0, rare);
+    rounds("both", 8, 500, |_| true, |hit| hit.in_flight > 0);
+}
+
+/// Enough rounds to interrupt every kind of write.
+mod full_size {
+    use super::{Hit, rounds};
+
+    #[test]
+    #[ignore = "runs many rounds; CI runs it"]
+    fn log_and_vote_survive_kill() {
+        let each = |hit: &Hit| hit.append.min(hit.vote).min(hit.truncate).min(hit.purge) > 5;
+        rounds("log", 150, 60, |hit| hit.in_flight > 30, each);
+    }
+
+    #[test]
+    #[ignore = "runs many rounds; CI runs it"]
+    fn snapshots_survive_kill() {
+        rounds("snapshots", 15, 700, |hit| hit.snapshot > 0, |_| true);
+    }
+
+    #[test]
+    #[ignore = "runs many rounds; CI runs it"]
+    fn log_and_snapshots_survive_kill() {
+        let rare = |hit: &Hit| hit.append > 5 && hit.purge > 0 && hit.install > 0;
+        rounds("both", 35, 500, |hit| hit.in_flight > 10 && hit.snapshot > 0, rare);
+    }
 }
 
 /// Number of rounds in which the kill interrupted each kind of unacknowledged operation.
@@ -95,7 +118,9 @@ fn rounds(
         u64::from(since.subsec_nanos())
     });
     let rounds = number("KILL_ROUNDS").unwrap_or(rounds);
-    println!("{part}: repeat with KILL_SEED={seed} cargo test --workspace --test disk kill::");
+    println!(
+        "{part}: repeat with KILL_SEED={seed} cargo test --workspace --test disk -- --include-ignored kill::"
+    );
     let stores = Stores::only(part).unwrap_or_default();
     let directory = fast_directory();
     let mut before = DiskState::default();

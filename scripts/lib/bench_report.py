@@ -295,7 +295,12 @@ cores, with a release build and with OpenJDK 17's default options.
 
 ## Builds
 
-A clean release build takes about 8 minutes. The tests take 7 to build and 11 to run (Rust 1.95, single runs).
+A clean release build takes about 9 minutes. The tests take 6 to build and 6 to run (Rust 1.95, single runs in a fresh clone on two idle cores).
+
+Without optimization of `storage`, the test build takes 56 CPU seconds less, and each run of the tests 166 more (single runs).
+
+Sixteen codegen units instead of one shorten the release build by 74 s, but the binary grows from 30 to 43 MB. Registering the irregular fleet then
+takes 6 to 7% more CPU, and a single node holds 11% more memory; lookups differ by at most 3% (medians of seven alternating runs, whose ranges overlap).
 
 The tarball's binary is as fast as that of `cargo build --release`: 1.9 against 2.1 µs of CPU per pipelined lookup, and 299 against 310 per changed
 registration (one node, 8 brokers × 1,000 topics, medians of nine alternating rounds of 3 s, whose ranges overlap).

@@ -3,8 +3,8 @@
 use super::target::Addresses;
 use super::{Failure, identity, output};
 use crate::node::config::{
-    Config, Flags, Members, PropertiesFile, check_unknown, parse_advertised, parse_listen, parse_node_id,
-    parse_serialization, settings_help, take_environment, take_java_options,
+    Config, Flags, Members, PropertiesFile, check_listen, check_unknown, parse_advertised, parse_listen,
+    parse_node_id, parse_serialization, settings_help, take_environment, take_java_options,
 };
 use crate::node::logging::{self, LogFormat};
 use crate::node::raise_open_files;
@@ -14,7 +14,6 @@ use crate::server::Listening;
 use raft::NodeId;
 use rustix::fs::Mode;
 use std::io;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
@@ -43,15 +42,15 @@ pub(crate) struct Args {
     #[arg(long, env = "RAFT_NAMESRV_DATA", value_name = "DIR")]
     data: Option<PathBuf>,
     /// RocketMQ listen address, for brokers and clients; port 0 picks a free port [default: 0.0.0.0:9876]
-    #[arg(long, env = "RAFT_NAMESRV_LISTEN", value_name = "HOST:PORT", value_parser = parse_listen)]
-    listen: Option<SocketAddr>,
+    #[arg(long, env = "RAFT_NAMESRV_LISTEN", value_name = "HOST:PORT", value_parser = check_listen)]
+    listen: Option<String>,
     /// Peer listen address, for the other nodes [default: the RocketMQ port + 100]
-    #[arg(long, env = "RAFT_NAMESRV_PEER_LISTEN", value_name = "HOST:PORT", value_parser = parse_listen)]
-    peer_listen: Option<SocketAddr>,
+    #[arg(long, env = "RAFT_NAMESRV_PEER_LISTEN", value_name = "HOST:PORT", value_parser = check_listen)]
+    peer_listen: Option<String>,
     /// HTTP listen address, for health checks, metrics and the API [default: the RocketMQ port + 200 on
     /// loopback]
-    #[arg(long, env = "RAFT_NAMESRV_HTTP_LISTEN", value_name = "HOST:PORT", value_parser = parse_listen)]
-    http_listen: Option<SocketAddr>,
+    #[arg(long, env = "RAFT_NAMESRV_HTTP_LISTEN", value_name = "HOST:PORT", value_parser = check_listen)]
+    http_listen: Option<String>,
     /// Address at which clients reach this node, such as a published container port [default: the listen
     /// address]
     #[arg(long, env = "RAFT_NAMESRV_ADVERTISE_ADDRESS", value_name = "HOST:PORT", value_parser = parse_advertised)]
@@ -191,7 +190,7 @@ impl Args {
         self.put_properties(&mut file)?;
         let is_drop_in = self.is_drop_in;
         let warnings = std::mem::take(&mut self.warnings);
-        let mut config = Config::new(self.flags(), file).map_err(Failure::refused)?;
+        let mut config = Config::new(self.flags()?, file).map_err(Failure::refused)?;
         config.warnings.extend(warnings);
         config.warn_of_java_kv_file(is_drop_in);
         Ok((config, variables))
@@ -210,18 +209,22 @@ impl Args {
         file.take_tls_file().map_err(Failure::refused)
     }
 
-    fn flags(self) -> Flags {
-        Flags {
+    fn flags(self) -> Result<Flags, Failure> {
+        // Not a usage error, after which a supervisor would give up: the name may resolve later.
+        let resolve = |address: Option<String>| {
+            address.as_deref().map(parse_listen).transpose().map_err(Failure::refused)
+        };
+        Ok(Flags {
             node_id: self.node_id,
             data: self.data,
-            listen: self.listen,
-            peer_listen: self.peer_listen,
-            http_listen: self.http_listen,
+            listen: resolve(self.listen)?,
+            peer_listen: resolve(self.peer_listen)?,
+            http_listen: resolve(self.http_listen)?,
             advertise_address: self.advertise_address,
             advertise_http_address: self.advertise_http_address,
             members: self.members,
             adopt_from: self.adopt_from.map(|addresses| addresses.0),
             serialization: self.serialize_type,
-        }
+        })
     }
 }

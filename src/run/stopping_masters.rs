@@ -52,7 +52,7 @@ pub(super) async fn watch(running: RunningNode) {
 
 /// A closed port alone proves nothing: in a BrokerContainer, the connections outlive it.
 async fn until_closed(address: &str) -> Option<()> {
-    let mut stream = TcpStream::connect(&*dns::resolve(address).await.ok()?).await.ok()?;
+    let mut stream = dns::connect(address).await.ok()?;
     let main = stream.peer_addr().ok()?;
     // A reset can mean that the port closed before this connection was accepted.
     stream.read(&mut [0]).await.ok().filter(|bytes| *bytes == 0)?;

@@ -17,6 +17,7 @@ use crate::log_place::{LogPlace, TruncatedTail};
 use crate::marker::{self, Marker, MarkerError, MarkerFile};
 use crate::open_error::{RUNBOOK_DIRECTORY, USE_NEWER_VERSION};
 use crate::runtime::Runtime;
+use std::ffi::OsStr;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -206,10 +207,18 @@ fn sync_with_parent(path: &Path, files: &dyn Files) -> io::Result<()> {
     }
 }
 
+/// Returns whether a name starts with a dot. Storage systems and tools add such entries, and a node ignores them.
+#[doc(hidden)]
+#[must_use]
+pub fn is_hidden(name: impl AsRef<OsStr>) -> bool {
+    name.as_ref().as_encoded_bytes().starts_with(b".")
+}
+
 /// Returns whether a file may exist in a directory that is new or whose creation was interrupted.
 #[must_use]
 pub fn is_leftover(name: &str) -> bool {
     name == TOKENS_FILE
+        || is_hidden(name)
         || [LOCK_FILE, RESERVE_FILE, "lost+found"].contains(&name)
         || marker::is_marker_leftover(name)
 }

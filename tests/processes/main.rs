@@ -45,6 +45,7 @@ mod open_files;
 mod openapi;
 mod operations;
 mod operator;
+mod ordinary_hosts;
 mod partitions;
 mod paused_nodes;
 mod play;

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, fs};
+use storage::directory::is_hidden;
 use storage::disk::{FileSystemSpace, Space, SpaceSource};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
@@ -50,5 +51,6 @@ fn bytes_below(directory: &Path) -> u64 {
         Ok(metadata) => metadata.blocks() * BLOCK_BYTES,
         Err(_) => 0,
     };
-    fs::read_dir(directory).into_iter().flatten().flatten().map(bytes).sum()
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    entries.filter(|entry| !is_hidden(entry.file_name())).map(bytes).sum()
 }

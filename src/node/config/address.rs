@@ -17,19 +17,32 @@ pub const HTTP_PORT_DISTANCE: u16 = 200;
 /// # Errors
 /// The address is malformed, or the hostname does not resolve.
 pub fn parse_listen(text: &str) -> Result<SocketAddr, String> {
-    let text = &ascii_punctuation(text);
+    let text = &check_listen(text)?;
     if let Ok(address) = text.parse() {
         return Ok(address);
     }
-    check_address(text)?;
-    let parts = text.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
-    let (host, port) = parts.ok_or_else(|| format!("'{text}' is not HOST:PORT"))?;
+    let (host, port) = host_and_port(text)?;
     let found = dns::own_addresses(host).map_err(|e| format!("'{text}' cannot be resolved by DNS: {e}"))?;
     // RocketMQ brokers and clients use IPv4 by default.
     let chosen = found.iter().find(|address| address.is_ipv4()).or(found.first());
     chosen
         .map(|ip| SocketAddr::new(*ip, port))
         .ok_or_else(|| format!("'{text}' does not resolve to any address"))
+}
+
+/// Checks the form of a listen address, without resolving it.
+pub(crate) fn check_listen(text: &str) -> Result<String, String> {
+    let text = ascii_punctuation(text).to_string();
+    if text.parse::<SocketAddr>().is_err() {
+        check_address(&text)?;
+        host_and_port(&text)?;
+    }
+    Ok(text)
+}
+
+fn host_and_port(text: &str) -> Result<(&str, u16), String> {
+    let parts = text.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
+    parts.ok_or_else(|| format!("'{text}' is not HOST:PORT"))
 }
 
 /// Parses an advertised address. An empty string means none. The hostname is left for clients to resolve.

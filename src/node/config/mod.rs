@@ -18,6 +18,8 @@ mod setting;
 mod table;
 mod value;
 
+#[cfg(feature = "cli")]
+pub(crate) use address::check_listen;
 pub(crate) use address::parse_nameservers;
 pub use address::{DEFAULT_PORT, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE, parse_advertised, parse_listen};
 pub(crate) use environment::take_environment;

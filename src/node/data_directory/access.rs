@@ -5,6 +5,7 @@ use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
 use std::path::Path;
+use storage::directory::is_hidden;
 
 /// Permission bits for group and others.
 const GROUP_AND_OTHERS: u32 = 0o077;
@@ -32,7 +33,7 @@ fn restrict(path: &Path) -> io::Result<()> {
     if metadata.is_dir() {
         for entry in fs::read_dir(path)? {
             let entry = entry?;
-            if entry.file_name() != LOST_AND_FOUND {
+            if entry.file_name() != LOST_AND_FOUND && !is_hidden(entry.file_name()) {
                 restrict(&entry.path())?;
             }
         }

@@ -16,7 +16,6 @@ use rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
 use std::io;
 use std::sync::Arc;
 use tokio::io::BufReader;
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 /// Size of a client's read buffer.
@@ -120,12 +119,11 @@ pub(super) fn for_channel_binding() -> Result<(ClientConfig, ServerConfig), Stri
 
 /// Connects to `host:port`, over TLS if `tls` is set. The caller must flush its writes.
 pub(crate) async fn connect(address: &str, tls: Option<Arc<ClientConfig>>) -> io::Result<BoxedStream> {
-    let stream =
-        TcpStream::connect(&*dns::resolve(address).await?).await.map_err(|error| match error.kind() {
-            // Strip the "(os error 111)" suffix.
-            io::ErrorKind::ConnectionRefused => error.kind().into(),
-            _ => error,
-        })?;
+    let stream = dns::connect(address).await.map_err(|error| match error.kind() {
+        // Strip the "(os error 111)" suffix.
+        io::ErrorKind::ConnectionRefused => error.kind().into(),
+        _ => error,
+    })?;
     // Otherwise Nagle's algorithm delays a small request until the previous one is acknowledged.
     stream.set_nodelay(true)?;
     let Some(config) = tls else { return Ok(Box::new(stream)) };

@@ -51,7 +51,12 @@ impl EndReason {
             Self::BrokenFrame(error) => {
                 counters.closed_broken_frame.add_one();
                 if let Some(held_back) = warnings.broken_frame.allow() {
-                    tracing::warn!(%peer, %error, held_back, "connection closed: malformed frame");
+                    match other_protocol(&error) {
+                        Some(why) => tracing::warn!(%peer, held_back, "connection closed: {why}"),
+                        None => {
+                            tracing::warn!(%peer, %error, held_back, "connection closed: malformed frame")
+                        }
+                    }
                 }
             }
             Self::SlowReader => {
@@ -78,5 +83,19 @@ impl EndReason {
             Self::Closed(CloseReason::Stopping) => {}
         }
         ClosedBy::ThisNode
+    }
+}
+
+/// Recognizes another protocol by its first four bytes, which were taken for the length of a frame.
+fn other_protocol(error: &WireError) -> Option<&'static str> {
+    let WireError::FrameLength { claimed, .. } = error else { return None };
+    match &claimed.to_be_bytes() {
+        b"PRI " => Some(
+            "the peer speaks gRPC or HTTP/2 at the RocketMQ port. Give gRPC clients the address of a Proxy",
+        ),
+        b"GET " | b"HEAD" | b"POST" | b"PUT " | b"DELE" | b"OPTI" | b"PATC" | b"CONN" => {
+            Some("the peer speaks HTTP at the RocketMQ port. Send probes and browsers to the HTTP port")
+        }
+        _ => None,
     }
 }

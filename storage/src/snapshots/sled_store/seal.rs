@@ -5,9 +5,10 @@
 
 use super::database::io_error;
 use super::record::{decode_checked, encode_checked, later_format};
+use crate::directory::is_hidden;
 use crate::snapshots::SnapshotError;
 use serde::{Deserialize, Serialize};
-use std::fs::{self, File};
+use std::fs::{self, DirEntry, File};
 use std::io::{self, Read, Write};
 use std::path::Path;
 use twox_hash::XxHash3_128;
@@ -40,7 +41,7 @@ impl Seal {
 
     fn read_files(directory: &Path) -> io::Result<Self> {
         let mut files = Vec::new();
-        for entry in fs::read_dir(directory)? {
+        for entry in visible_entries(directory)? {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
             if !entry.file_type()?.is_file() || name == SEAL {
@@ -87,7 +88,8 @@ impl Seal {
 
     /// Describes the first file that does not match the seal.
     fn difference(&self, found: &Self) -> Option<String> {
-        for file in &self.files {
+        // Older releases sealed hidden files too.
+        for file in self.files.iter().filter(|file| !is_hidden(&file.name)) {
             let name = &file.name;
             match found.files.iter().find(|other| other.name == *name) {
                 None => return Some(format!("file {name} is missing")),
@@ -108,7 +110,7 @@ impl Seal {
 /// Syncs a directory and every file in it.
 pub(super) fn sync_files(directory: &Path) -> Result<(), SnapshotError> {
     let sync = || {
-        for entry in fs::read_dir(directory)? {
+        for entry in visible_entries(directory)? {
             File::open(entry?.path())?.sync_all()?;
         }
         sync_directory(directory)
@@ -119,6 +121,11 @@ pub(super) fn sync_files(directory: &Path) -> Result<(), SnapshotError> {
 /// Syncs a directory's entries.
 pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
+}
+
+fn visible_entries(directory: &Path) -> io::Result<impl Iterator<Item = io::Result<DirEntry>>> {
+    Ok(fs::read_dir(directory)?
+        .filter(|entry| !entry.as_ref().is_ok_and(|entry| is_hidden(entry.file_name()))))
 }
 
 fn hash_file(path: &Path) -> io::Result<(u64, u128)> {

@@ -21,7 +21,7 @@
 //! | [`local`] | this node's identity, members, alerts, tasks |
 //! | [`limits`] | limits on queues, connections and buffers |
 //! | [`api`] | the public types |
-//! | [`util`] | general utilities: a clock, offloading, log limits |
+//! | [`util`] | general utilities: a clock, offloading, task supervision, log limits |
 
 #![forbid(unsafe_code)]
 

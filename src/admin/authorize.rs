@@ -8,6 +8,7 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use raft::util::on_thread;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use storage::command::Name;
@@ -48,8 +49,7 @@ impl Authorizer {
         let (_, token) =
             parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).ok_or("no bearer token")?;
         let path = self.token_file.clone();
-        let tokens =
-            tokio::task::spawn_blocking(move || Tokens::read(&path)).await.map_err(|e| e.to_string())??;
+        let tokens = on_thread(move || Tokens::read(&path)).await.map_err(|e| e.to_string())??;
         Ok(tokens.name_of(token.trim()).ok_or("unknown token")?.to_owned())
     }
 }

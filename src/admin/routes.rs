@@ -13,6 +13,7 @@ use axum::extract::{ConnectInfo, FromRef, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, options, post};
+use raft::util::on_thread;
 use raft::{NodeId, RequestError};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -98,7 +99,7 @@ fn not_ready(readiness: &Readiness) -> Response {
 }
 
 async fn metrics(State(port): State<HttpPort>) -> Response {
-    let text = tokio::task::spawn_blocking(move || port.metrics.text()).await;
+    let text = on_thread(move || port.metrics.text()).await;
     match text.unwrap_or(Err(std::fmt::Error)) {
         Ok(text) => ([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),

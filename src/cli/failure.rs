@@ -43,7 +43,7 @@ impl Failure {
         Self::new(3, message)
     }
 
-    /// Raft or the disk has failed.
+    /// A task of the node or its disk has failed.
     pub(crate) fn dead(message: String) -> Self {
         Self::new(4, message)
     }

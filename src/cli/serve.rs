@@ -12,6 +12,7 @@ use crate::remoting::wire::Serialization;
 use crate::run::Launch;
 use crate::server::Listening;
 use raft::NodeId;
+use raft::util::on_thread;
 use rustix::fs::Mode;
 use std::io;
 use std::path::PathBuf;
@@ -149,7 +150,7 @@ async fn print_boot_line(
         let line =
             if format == LogFormat::Json { logging::json_line(tracing::Level::INFO, &line) } else { line };
         // A closed or full stdout must not stop or block the node.
-        tokio::task::spawn_blocking(move || drop(output::line(&line)));
+        drop(on_thread(move || output::line(&line)).await);
     }
 }
 

@@ -92,7 +92,8 @@ impl Liveness {
     /// Starts reporting and deciding. A second call does nothing. Must be called within a Tokio runtime.
     pub fn start(&self, node: Node) {
         if self.driver.node.swap(Some(Arc::new(node.clone()))).is_none() {
-            tokio::spawn(self.driver.stop.clone().run_until_cancelled_owned(self.driver.clone().run(node)));
+            let running = node.supervisor().lasting("liveness", self.driver.clone().run(node.clone()));
+            tokio::spawn(self.driver.stop.clone().run_until_cancelled_owned(running));
         }
     }
 

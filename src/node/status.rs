@@ -6,6 +6,7 @@ use super::running::{RunningNode, guard_alert};
 use crate::liveness::GuardStatus;
 use crate::namesrv::service::{NotReady, Ready};
 use crate::security::access::AclMode;
+use raft::util::on_thread;
 use raft::{Alert, AlertKey, MemberStatus, Phase, Status};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
@@ -244,7 +245,7 @@ impl RunningNode {
             ..StatusView::new(&self.node.status(), &Readiness::new(self, &verdict), guard, &table)
         };
         if with_hash {
-            let hash = tokio::task::spawn_blocking(move || table.state_hash().total).await;
+            let hash = on_thread(move || table.state_hash().total).await;
             view.state_hash = hash.ok().map(|hash| format!("{hash:032x}"));
         }
         view

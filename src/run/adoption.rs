@@ -7,6 +7,7 @@ use crate::node::config::Config;
 use crate::remoting::protocol::body::brokers_of_cluster_info;
 use crate::remoting::wire::codes::{request, result};
 use futures_util::future::join_all;
+use raft::util::on_thread;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -86,7 +87,7 @@ impl OldNameservers {
 
     async fn end_wait(&self, running: &RunningNode) {
         let path = self.adopted_file.clone();
-        let writing = tokio::task::spawn_blocking(move || {
+        let writing = on_thread(move || {
             if let Err(error) = std::fs::File::create(&path).and_then(|file| file.sync_all()) {
                 tracing::warn!(
                     "cannot write {}: {error}; remove adoptFrom before the next start",

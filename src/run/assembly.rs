@@ -21,7 +21,6 @@ use storage::runtime::Runtime;
 use storage::snapshots::Snapshots;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
-use tokio_util::task::AbortOnDropHandle;
 
 /// How long a stopping leader tries to transfer its leadership.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1500);
@@ -60,7 +59,7 @@ pub(crate) struct Machine<'a> {
 
 /// A node's components and their tasks, which are aborted on drop.
 pub struct Assembled {
-    serving: AbortOnDropHandle<()>,
+    serving: BackgroundTasks,
     background: BackgroundTasks,
     /// The components.
     pub running: RunningNode,
@@ -68,6 +67,7 @@ pub struct Assembled {
 
 impl Drop for Assembled {
     fn drop(&mut self) {
+        self.running.node.supervisor().expect_ends();
         // Liveness and the Raft node refer to each other, which would keep the log and the peer port open.
         self.running.liveness.stop();
     }
@@ -127,7 +127,8 @@ pub(crate) async fn assemble(
     };
     let background = BackgroundTasks::of_node(&running, config, questions, outbox);
     let server = running.server.clone();
-    let serving = AbortOnDropHandle::new(tokio::spawn(async move { server.run_on(clients, expired).await }));
+    let mut serving = BackgroundTasks::new(&running.node);
+    serving.spawn("RocketMQ port", async move { server.run_on(clients, expired).await });
     Ok(Assembled { serving, background, running })
 }
 
@@ -152,6 +153,7 @@ impl Assembled {
     /// keeps serving meanwhile.
     pub async fn end(&mut self, has_failed: bool) {
         let running = &self.running;
+        running.node.supervisor().expect_ends();
         if Bug::RaftStopsFirst.is_on() {
             running.node.shutdown().await;
         }
@@ -169,7 +171,7 @@ impl Assembled {
         running.liveness.stop();
         running.node.shutdown().await;
         // An aborted task still holds its port until the runtime drops it.
-        drop((&mut self.serving).await);
+        self.serving.stop().await;
         self.background.stop().await;
     }
 }

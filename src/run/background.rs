@@ -9,6 +9,7 @@ use crate::node::peer_queries::Questions;
 use crate::node::{NodeConfig, RunningNode, cluster_events};
 use futures_util::future::{BoxFuture, join_all};
 use futures_util::{Stream, StreamExt, stream};
+use raft::util::Supervisor;
 use std::sync::Arc;
 use tokio::sync::mpsc::Receiver;
 use tokio_util::task::AbortOnDropHandle;
@@ -17,13 +18,17 @@ use tokio_util::task::AbortOnDropHandle;
 pub type Outbox =
     Box<dyn FnOnce(Receiver<MinBrokerIdNotice>, Receiver<Notice>) -> BoxFuture<'static, ()> + Send>;
 
-/// Background tasks, aborted on drop.
-#[derive(Default)]
+/// Background tasks, aborted on drop. One that ends unexpectedly fails the node.
 pub(super) struct BackgroundTasks {
+    supervisor: Supervisor,
     tasks: Vec<AbortOnDropHandle<()>>,
 }
 
 impl BackgroundTasks {
+    pub(super) fn new(node: &raft::Node) -> Self {
+        Self { supervisor: node.supervisor().clone(), tasks: Vec::new() }
+    }
+
     pub(super) fn of_node(
         running: &RunningNode,
         config: &NodeConfig,
@@ -32,27 +37,30 @@ impl BackgroundTasks {
     ) -> Self {
         let (node, service) = (&running.node, Arc::clone(&running.service));
         let (min_broker_ids, following) = min_broker_id::follow(node, Arc::clone(&running.notices));
-        let mut tasks = Self::default();
-        tasks.spawn(async move { service.follow().await });
-        tasks.spawn(following);
-        tasks.spawn(publication::keep_published(running.clone()));
-        tasks.spawn(cluster_events::keep_recorded(running.clone()));
-        tasks.spawn(questions.answer_all(running.clone(), admin::answer_lookup));
-        tasks.spawn(running.clone().resign_while_drained());
-        tasks.spawn(event_log::log_events(node.clone(), Arc::clone(&running.conflicts)));
-        tasks.spawn(event_log::log_kv_sizes(node.clone()));
-        tasks.spawn(settings_mismatch::warn_once(
-            node.clone(),
-            Arc::clone(&running.service),
-            config.bootstrap.clone(),
-        ));
+        let mut tasks = Self::new(node);
+        tasks.spawn("readiness and controller", async move { service.follow().await });
+        tasks.spawn("min-broker-id changes", following);
+        tasks.spawn("address publication", publication::keep_published(running.clone()));
+        tasks.spawn("cluster events", cluster_events::keep_recorded(running.clone()));
+        tasks.spawn("peer queries", questions.answer_all(running.clone(), admin::answer_lookup));
+        tasks.spawn("drain", running.clone().resign_while_drained());
+        tasks.spawn("event log", event_log::log_events(node.clone(), Arc::clone(&running.conflicts)));
+        tasks.spawn("KV sizes", event_log::log_kv_sizes(node.clone()));
+        tasks.spawn_finite(
+            "settings mismatch",
+            settings_mismatch::warn_once(
+                node.clone(),
+                Arc::clone(&running.service),
+                config.bootstrap.clone(),
+            ),
+        );
         // Only the first call returns them, and this is it.
         let Some(mut roles) = running.service.take_role_notices() else { return tasks };
         if let Some(outbox) = outbox {
-            tasks.spawn(outbox(min_broker_ids, roles));
+            tasks.spawn("outbox", outbox(min_broker_ids, roles));
             return tasks;
         }
-        tasks.spawn(super::stopping_masters::watch(running.clone()));
+        tasks.spawn("stopping masters", super::stopping_masters::watch(running.clone()));
         let roles = stream::poll_fn(move |cx| roles.poll_recv(cx));
         let min_broker_ids = min_broker_id::all_requests(min_broker_ids);
         tasks.spawn_sender("min-broker-id", min_broker_ids, &running.notices, running, config);
@@ -60,8 +68,18 @@ impl BackgroundTasks {
         tasks
     }
 
-    pub(super) fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.push(AbortOnDropHandle::new(tokio::spawn(task)));
+    /// Starts a task that runs until the node stops.
+    pub(super) fn spawn(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.push(AbortOnDropHandle::new(tokio::spawn(self.supervisor.lasting(name, task))));
+    }
+
+    /// Starts a task that may finish its work.
+    pub(super) fn spawn_finite(
+        &mut self,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
+        self.tasks.push(AbortOnDropHandle::new(tokio::spawn(self.supervisor.finite(name, task))));
     }
 
     fn spawn_sender(
@@ -73,19 +91,26 @@ impl BackgroundTasks {
         config: &NodeConfig,
     ) {
         let signer = Arc::clone(&running.service);
-        self.spawn(notices::send_each(
-            kind,
-            notices.map(move |(address, command)| (address.clone(), signer.sign_for(&address, command))),
-            config.server.serialization,
-            running.credentials.notices.clone(),
-            config.notice_connections_max,
-            Arc::clone(counters),
-        ));
+        self.spawn(
+            "notices",
+            notices::send_each(
+                kind,
+                notices.map(move |(address, command)| (address.clone(), signer.sign_for(&address, command))),
+                config.server.serialization,
+                running.credentials.notices.clone(),
+                config.notice_connections_max,
+                Arc::clone(counters),
+            ),
+        );
+    }
+
+    pub(super) fn abort(&self) {
+        self.tasks.iter().for_each(AbortOnDropHandle::abort);
     }
 
     /// Aborts the tasks, and waits until they are dropped. One of them may own a port.
     pub(super) async fn stop(&mut self) {
-        self.tasks.iter().for_each(AbortOnDropHandle::abort);
+        self.abort();
         join_all(self.tasks.drain(..)).await;
     }
 }

@@ -31,7 +31,7 @@ use storage::runtime::{Runtime, SystemRuntime};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 
-/// Runs a node until `shutdown` resolves, or Raft or the disk fails. Calls `started` once all components are
+/// Runs a node until `shutdown` resolves, or a task or the disk fails. Calls `started` once all components are
 /// running. Brokers and clients can connect while the node is ready; see [`Server::listening`](crate::server::Server::listening).
 ///
 /// # Errors
@@ -122,7 +122,7 @@ async fn start(host: Host, mut config: NodeConfig, listeners: Listeners) -> Resu
     if host.is_temporary {
         space.reserve_bytes = 0;
     }
-    let directory = data_directory::open(
+    let (directory, watches) = data_directory::open(
         &config.data,
         config.node_id,
         config.known_version,
@@ -153,10 +153,15 @@ async fn start(host: Host, mut config: NodeConfig, listeners: Listeners) -> Resu
     let machine = Machine { credentials, http_address, disk_free_bytes, consensus: &consensus };
     let assembled = assemble(&config, parts, machine).await?;
     let running = &assembled.running;
-    let mut tasks = BackgroundTasks::default();
-    tasks.spawn(Arc::clone(&running.credentials).follow(own_peer_address(running, &config)));
+    let mut tasks = BackgroundTasks::new(&running.node);
+    tasks.spawn("disk space", watches.space);
+    tasks.spawn_finite("data files", watches.files);
+    tasks.spawn_finite(
+        "credentials",
+        Arc::clone(&running.credentials).follow(own_peer_address(running, &config)),
+    );
     if let Some(http) = listeners.http {
-        tasks.spawn(admin::serve(http, running.clone(), config));
+        tasks.spawn("HTTP port", admin::serve(http, running.clone(), config));
     }
     Ok(Started { tasks, assembled, peers, _consensus: consensus, directory })
 }

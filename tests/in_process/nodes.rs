@@ -71,7 +71,7 @@ impl Machine {
     /// Aborts all tasks and waits for them to finish.
     async fn halt(mut self) {
         let runtime = self.0.take().unwrap();
-        tokio::task::spawn_blocking(move || runtime.shutdown_timeout(PATIENCE)).await.unwrap();
+        raft::util::on_thread(move || runtime.shutdown_timeout(PATIENCE)).await.unwrap();
     }
 }
 

@@ -61,6 +61,7 @@ mod scripts;
 mod security;
 mod serving;
 mod settings;
+mod shortages;
 mod stale_nodes;
 mod starting;
 mod tcp_proxy;

@@ -1,24 +1,36 @@
-//! openraft's async runtime: tokio's tasks and timers, with randomness from the node's [`Runtime`].
+//! openraft's async runtime: tokio's tasks and timers, with the node's randomness and supervisor.
 
 use crate::local::VOTE_TIMEOUT;
-use crate::util::blocking;
+use crate::util::{Supervisor, blocking};
+use futures_util::FutureExt;
 use openraft_rt::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::{TokioInstant, TokioMpsc, TokioMutex, TokioOneshot, TokioRuntime, TokioWatch};
 use std::convert::Infallible;
 use std::future::Future;
 use std::io;
+use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 use storage::runtime::{Runtime, SystemRuntime};
 
 tokio::task_local! {
-    /// The source of randomness for a node's tasks. Task-local because openraft's runtime API has no `self`.
-    static RANDOMNESS: Arc<dyn Runtime>;
+    /// Task-local because openraft's runtime API has no `self`.
+    static CONTEXT: NodeContext;
 }
 
-/// Runs `work` so that openraft draws random numbers from `runtime`, including in the tasks it spawns.
-pub(crate) async fn with_randomness<T>(runtime: Arc<dyn Runtime>, work: impl Future<Output = T>) -> T {
-    RANDOMNESS.scope(runtime, work).await
+/// What openraft's tasks use of their node.
+#[derive(Clone)]
+pub(crate) struct NodeContext {
+    /// The source of randomness.
+    pub(crate) runtime: Arc<dyn Runtime>,
+    pub(crate) supervisor: Supervisor,
+}
+
+impl NodeContext {
+    /// Runs `work` in this context, including the tasks that openraft spawns for it.
+    pub(crate) async fn scope<T>(self, work: impl Future<Output = T>) -> T {
+        CONTEXT.scope(self, work).await
+    }
 }
 
 /// Tokio with per-node randomness.
@@ -43,10 +55,16 @@ impl AsyncRuntime for RaftRuntime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        match RANDOMNESS.try_with(Arc::clone) {
-            Ok(runtime) => TokioRuntime::spawn(RANDOMNESS.scope(runtime, future)),
-            Err(_) => TokioRuntime::spawn(future),
-        }
+        let Ok(context) = CONTEXT.try_with(Clone::clone) else { return TokioRuntime::spawn(future) };
+        // openraft joins only some of its tasks, and would go on without its timer or a replication stream.
+        let supervisor = context.supervisor.clone();
+        let supervised = AssertUnwindSafe(future).catch_unwind().map(move |result| {
+            result.unwrap_or_else(|panic| {
+                supervisor.panicked("Raft", &*panic);
+                resume_unwind(panic)
+            })
+        });
+        TokioRuntime::spawn(CONTEXT.scope(context, supervised))
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
@@ -79,7 +97,11 @@ impl AsyncRuntime for RaftRuntime {
     }
 
     fn thread_rng() -> Random {
-        Random(RANDOMNESS.try_with(Arc::clone).unwrap_or_else(|_| Arc::new(SystemRuntime)))
+        Random(
+            CONTEXT
+                .try_with(|context| Arc::clone(&context.runtime))
+                .unwrap_or_else(|_| Arc::new(SystemRuntime)),
+        )
     }
 
     fn new(threads: usize) -> Self {
@@ -144,6 +166,10 @@ mod tests {
         }
     }
 
+    fn context(first: u64) -> NodeContext {
+        NodeContext { runtime: Arc::new(Counted(AtomicU64::new(first))), supervisor: Supervisor::default() }
+    }
+
     #[tokio::test]
     async fn spawned_tasks_use_the_random_numbers_of_their_node() {
         use rand::Rng;
@@ -151,10 +177,17 @@ mod tests {
             let spawned = RaftRuntime::spawn(async { RaftRuntime::thread_rng().next_u64() });
             (RaftRuntime::thread_rng().next_u64(), spawned.await.unwrap())
         };
-        let (a, b): (Arc<dyn Runtime>, Arc<dyn Runtime>) =
-            (Arc::new(Counted(AtomicU64::new(10))), Arc::new(Counted(AtomicU64::new(20))));
-        assert_eq!(with_randomness(a.clone(), draw()).await, (10, 11));
-        assert_eq!(with_randomness(b, draw()).await, (20, 21));
-        assert_eq!(with_randomness(a, draw()).await, (12, 13));
+        let (a, b) = (context(10), context(20));
+        assert_eq!(a.clone().scope(draw()).await, (10, 11));
+        assert_eq!(b.scope(draw()).await, (20, 21));
+        assert_eq!(a.scope(draw()).await, (12, 13));
+    }
+
+    #[tokio::test]
+    async fn panic_in_a_task_of_openraft_fails_its_node() {
+        let context = context(0);
+        let spawn = async { RaftRuntime::spawn(async { panic!("no tick") }).await };
+        assert!(context.clone().scope(spawn).await.unwrap_err().is_panic());
+        assert_eq!(context.supervisor.failed().now_or_never().unwrap(), "the task 'Raft' panicked: no tick");
     }
 }

@@ -58,6 +58,7 @@ pub(crate) struct DiskWatch {
     /// Whether heartbeats are disabled.
     silent: bool,
     low_since: Option<Instant>,
+    log_failed_at: Option<Instant>,
 }
 
 impl DiskWatch {
@@ -79,6 +80,7 @@ impl DiskWatch {
             hung_since: None,
             silent: false,
             low_since: None,
+            log_failed_at: None,
         }
     }
 
@@ -92,8 +94,11 @@ impl DiskWatch {
             }
             let level = *levels.borrow_and_update();
             if level == WriteLevel::Dead {
-                self.local.lifecycle.fail("the disk has stopped responding".into());
+                self.local.lifecycle.supervisor.fail("the disk has stopped responding".into());
                 return;
+            }
+            if let Some(error) = self.lasting_log_failure() {
+                return self.local.lifecycle.supervisor.fail(error.to_string());
             }
             self.watch_writes(level).await;
             self.watch_space().await;
@@ -104,6 +109,14 @@ impl DiskWatch {
                 () = self.local.lifecycle.stop.cancelled() => return,
             }
         }
+    }
+
+    /// Returns the error of a log that failed while no write was waiting, so openraft has not seen it. A node with
+    /// lost files or a full disk stays up, since it would not start again.
+    fn lasting_log_failure(&mut self) -> Option<io::Error> {
+        let error = self.local.log.failure().filter(|_| self.local.disk.space() != SpaceLevel::Min)?;
+        (self.log_failed_at.get_or_insert_with(Instant::now).elapsed() >= LOSS_NOTICED_WITHIN)
+            .then_some(error)
     }
 
     /// Keeps a node that has lost a file out of the leadership. It stays up, since its memory may be the last copy.

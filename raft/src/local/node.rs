@@ -2,7 +2,7 @@
 
 use super::{Alerts, Incarnation, Incarnations, MemberView, VoteLatency};
 use crate::api::{AlertKey, Directory, Member, Metrics, NodeId, Options, check_peer_address};
-use crate::util::{Lookups, WarnLimits, blocking};
+use crate::util::{Lookups, Supervisor, WarnLimits, blocking};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -12,7 +12,6 @@ use storage::disk::SpaceLevel;
 use storage::limits::ALERT_BYTES_MAX;
 use storage::log::Log;
 use storage::runtime::Runtime;
-use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -182,13 +181,13 @@ pub(crate) struct Lifecycle {
     pub(crate) stop: CancellationToken,
     /// Shutdown has begun, so new commands are rejected.
     stopping: AtomicBool,
-    /// The error that requires the process to exit.
-    fatal: watch::Sender<Option<String>>,
+    pub(crate) supervisor: Supervisor,
 }
 
 impl Lifecycle {
     /// Begins shutdown. Returns `false` if it had already begun.
     pub(crate) fn begin_stop(&self) -> bool {
+        self.supervisor.expect_ends();
         !self.stopping.swap(true, Ordering::AcqRel)
     }
 
@@ -196,25 +195,14 @@ impl Lifecycle {
         self.stopping.load(Ordering::Acquire)
     }
 
-    /// Reports a fatal error. Only the first one is kept.
-    pub(crate) fn fail(&self, why: String) {
-        tracing::error!("stopping: {why}");
-        self.fatal.send_if_modified(|fatal| {
-            let first = fatal.is_none();
-            if first {
-                *fatal = Some(why);
-            }
-            first
-        });
+    /// Starts a task that runs until the node stops. See [`Supervisor::lasting`].
+    pub(crate) fn spawn_lasting(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.spawn(self.supervisor.lasting(name, task));
     }
 
-    /// Waits for a fatal error and returns it.
-    pub(crate) async fn failed(&self) -> String {
-        let mut fatal = self.fatal.subscribe();
-        match fatal.wait_for(Option::is_some).await {
-            Ok(why) => why.clone().unwrap_or_default(),
-            Err(_) => "the node is gone".into(),
-        }
+    /// Starts a task that may finish its work. See [`Supervisor::finite`].
+    pub(crate) fn spawn_finite(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.spawn(self.supervisor.finite(name, task));
     }
 }
 

@@ -8,7 +8,7 @@ use crate::consensus::config;
 use crate::consensus::log_store::LogStore;
 use crate::consensus::network::Network;
 use crate::consensus::raft::Raft;
-use crate::consensus::runtime::with_randomness;
+use crate::consensus::runtime::NodeContext;
 use crate::consensus::state_machine::StateMachine;
 use crate::consensus::types::member_set;
 use crate::health::commit_watch::CommitWatch;
@@ -90,7 +90,10 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
         local.metrics.clone(),
     );
     let build = Raft::build(local.id(), config, raft_network, log.clone(), machine);
-    let raft = with_randomness(runtime.clone(), build)
+    let context = NodeContext { runtime, supervisor: local.lifecycle.supervisor.clone() };
+    let raft = context
+        .clone()
+        .scope(build)
         .await
         .map_err(|e| OpenError::Failed(format!("failed to start Raft: {e}")))?;
     let members = member_set(&applied.state().membership);
@@ -239,24 +242,27 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
 
     let spawn_all = async {
         raft.run();
-        let tasks = &local.lifecycle.tasks;
-        tasks.spawn(observer.clone().start());
-        tasks.spawn(batcher.run());
-        tasks.spawn(snapshot_driver.run());
-        tasks.spawn(disk_watch.run(watchdog));
-        tasks.spawn(commit_watch.run());
-        tasks.spawn(member_watch.run());
-        tasks.spawn(state_check.run());
-        tasks.spawn(bootstrap.run());
-        tasks.spawn(announcement.run());
-        tasks.spawn(changes.clone().finish_replacements());
-        tasks.spawn(connector.refresh_names());
-        tasks.spawn(succession.run());
-        tasks.spawn(joint_end.run());
-        tasks.spawn(version_raise.run());
-        tasks.spawn(server::run(local.clone(), network, rpc.clone() as Arc<dyn RpcHandler>));
+        let tasks = &local.lifecycle;
+        tasks.spawn_lasting("observer", observer.clone().start());
+        tasks.spawn_lasting("batcher", batcher.run());
+        tasks.spawn_lasting("snapshots", snapshot_driver.run());
+        tasks.spawn_lasting("disk watch", disk_watch.run(watchdog));
+        tasks.spawn_lasting("commit watch", commit_watch.run());
+        tasks.spawn_lasting("member watch", member_watch.run());
+        tasks.spawn_lasting("state check", state_check.run());
+        tasks.spawn_lasting("bootstrap", bootstrap.run());
+        tasks.spawn_finite("address announcement", announcement.run());
+        tasks.spawn_lasting("replacements", changes.clone().finish_replacements());
+        tasks.spawn_lasting("peer names", connector.refresh_names());
+        tasks.spawn_lasting("succession", succession.run());
+        tasks.spawn_lasting("joint configurations", joint_end.run());
+        tasks.spawn_finite("version raise", version_raise.run());
+        tasks.spawn_lasting(
+            "peer port",
+            server::run(local.clone(), network, rpc.clone() as Arc<dyn RpcHandler>),
+        );
     };
-    with_randomness(runtime, spawn_all).await;
+    context.scope(spawn_all).await;
 
     let components = Components {
         local,

@@ -23,7 +23,7 @@ use crate::peer::peers::Peers;
 use crate::proposals::proposer::Proposer;
 use crate::proposals::read_barrier::ReadBarrier;
 use crate::rpc_handlers::messages::MessageHandlers;
-use crate::util::{Histogram, blocking};
+use crate::util::{Histogram, Supervisor, blocking};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
@@ -330,10 +330,16 @@ impl Node {
         }
     }
 
-    /// Resolves with the reason when openraft's core, the log or the disk has failed. The process must then
-    /// exit.
+    /// Resolves with the reason when a task, the log or the disk has failed. The process must then exit.
     pub async fn died(&self) -> String {
-        self.inner.local.lifecycle.failed().await
+        self.inner.local.lifecycle.supervisor.failed().await
+    }
+
+    /// Lets the caller's own tasks fail this node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn supervisor(&self) -> &Supervisor {
+        &self.inner.local.lifecycle.supervisor
     }
 
     /// Shuts down gracefully: rejects new commands, transfers leadership, drains queued commands, stops all

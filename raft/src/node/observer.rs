@@ -132,7 +132,7 @@ impl Observer {
         let fatal = self.raft.metrics().borrow_watched().running_state.clone().err();
         // A panic does not record a reason.
         let reason = fatal.map(|fatal| format!(": {fatal}")).unwrap_or_default();
-        self.local.lifecycle.fail(format!("the Raft core has died{reason}"));
+        self.local.lifecycle.supervisor.fail(format!("the Raft core has died{reason}"));
     }
 
     /// Publishes openraft's members and leader. Returns whether this node is elected, but has yet to apply an

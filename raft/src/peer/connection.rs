@@ -145,22 +145,23 @@ impl Connection {
         });
         let for_writer = Arc::clone(&state);
         tasks.spawn(async move {
+            let _close = for_writer.closed.clone().drop_guard();
             let moved = || for_writer.moved();
             tokio::select! {
                 biased;
                 () = for_writer.closed.cancelled() => {}
                 _ = write_frames(writer, frames, moved) => {}
             }
-            for_writer.closed.cancel();
         });
         let for_reader = Arc::clone(&state);
         tasks.spawn(async move {
+            let close = for_reader.closed.clone().drop_guard();
             tokio::select! {
                 biased;
                 () = for_reader.closed.cancelled() => {}
                 _ = read_replies(reader, &for_reader) => {}
             }
-            for_reader.closed.cancel();
+            drop(close);
             for_reader.pending().clear();
         });
         Self { out, state, next: AtomicU64::new(0), info, process: process.id }

@@ -74,7 +74,8 @@ impl Batcher {
         let lifecycle = &self.local.lifecycle;
         let stop = lifecycle.stop.clone();
         let (proposed, entries) = mpsc::unbounded_channel();
-        lifecycle.tasks.spawn(finish_in_order(self.in_flight.clone(), entries, self.local.metrics.clone()));
+        let finishing = finish_in_order(self.in_flight.clone(), entries, self.local.metrics.clone());
+        lifecycle.spawn_lasting("proposal outcomes", finishing);
         tokio::select! {
             biased;
             () = self.propose_queued(&proposed) => {}

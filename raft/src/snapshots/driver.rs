@@ -9,17 +9,21 @@ use crate::consensus::snapshot;
 use crate::local::LocalNode;
 use crate::peer::peers::Peers;
 use crate::util::blocking;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::LogId;
 use storage::disk::SpaceLevel;
 use storage::snapshots::Snapshots;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Delay after a failed snapshot.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
+/// A snapshot counts as stuck after this time, plus the time for its size at [`BYTES_PER_SECOND_MIN`].
+const STUCK_AFTER: Duration = Duration::from_secs(20);
+const BYTES_PER_SECOND_MIN: u64 = 2 << 20;
 
 /// Takes snapshots and purges the log that they cover.
 pub(crate) struct SnapshotDriver {
@@ -116,7 +120,19 @@ impl SnapshotDriver {
         let state = self.applied.state();
         let snapshots = Arc::clone(&self.snapshots);
         let unix_ms = self.local.runtime.unix_ms();
-        match blocking(move || snapshot::build(&state, &snapshots, unix_ms)).await {
+        let state_bytes = u64::try_from(state.table.state_bytes()).unwrap_or(u64::MAX);
+        let patience = STUCK_AFTER + Duration::from_secs(state_bytes / BYTES_PER_SECOND_MIN);
+        let mut building = pin!(blocking(move || snapshot::build(&state, &snapshots, unix_ms)));
+        let built = match timeout(patience, &mut building).await {
+            Ok(built) => built,
+            Err(_) => {
+                let text = "this node's snapshot does not finish, so its log keeps growing. Check its disk and \
+                            its thread limit; if both are fine, restart it";
+                self.local.alerts.raise(AlertKey::Snapshot, text.into());
+                building.await
+            }
+        };
+        match built {
             Ok((meta, bytes)) => {
                 let took_ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
                 tracing::info!(revision = meta.last.index, bytes, took_ms, "created a snapshot");

@@ -7,6 +7,8 @@ mod lookups;
 mod niceness;
 mod offload;
 mod slow_log;
+mod supervisor;
+mod threads;
 mod warn_limit;
 
 pub use clock::RunningClock;
@@ -16,4 +18,6 @@ pub use lookups::{Lookup, Lookups};
 pub use niceness::{niceness, set_niceness};
 pub use offload::{Cost, Priority, background, blocking, offload};
 pub use slow_log::SlowLog;
+pub use supervisor::Supervisor;
+pub use threads::{on_thread, try_thread};
 pub use warn_limit::{WarnLimit, WarnLimits};

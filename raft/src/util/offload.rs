@@ -3,10 +3,12 @@
 //! On a single-threaded runtime, as in the simulation, all work runs inline. That keeps the order of events
 //! deterministic.
 
+use super::threads::{self, on_thread, try_thread};
 use super::{niceness, set_niceness};
 use std::io;
 use std::iter::Sum;
 use std::ops::Add;
+use std::panic::catch_unwind;
 use std::sync::OnceLock;
 use std::thread::available_parallelism;
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
@@ -73,7 +75,8 @@ pub enum Priority {
     Low,
 }
 
-/// Runs `work` inline if it is cheap, and otherwise on another thread.
+/// Runs `work` inline if it is cheap, and otherwise on another thread. While no thread can be started, work of
+/// [`Cost::HIGH`] waits, and other work runs inline.
 ///
 /// # Errors
 /// The work panicked, or the runtime is shutting down.
@@ -87,11 +90,17 @@ pub async fn offload<T: Send + 'static>(
     }
     let span = tracing::Span::current();
     let work = move || span.in_scope(work);
-    let task = match (priority == Priority::Low).then(pool).flatten() {
-        Some(pool) => pool.spawn(async move { work() }),
-        None => tokio::task::spawn_blocking(work),
-    };
-    task.await.map_err(io::Error::other)
+    if let Some(pool) = (priority == Priority::Low).then(pool).flatten() {
+        return pool.spawn(async move { work() }).await.map_err(io::Error::other);
+    }
+    if cost == Cost::HIGH {
+        return on_thread(work).await;
+    }
+    match threads::start(work) {
+        Ok(running) => running.result().await,
+        // Other commands wait behind this work, so a late heartbeat costs less than waiting for a thread.
+        Err(work) => Ok(work()),
+    }
 }
 
 /// [`offload`] for blocking I/O.
@@ -112,20 +121,27 @@ pub async fn background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'st
     offload(Cost::HIGH, Priority::Low, work).await
 }
 
-/// Returns the low-priority pool, or `None` if its threads cannot be started.
+/// Returns the low-priority pool, or `None` while its threads cannot be started.
 fn pool() -> Option<&'static Runtime> {
-    static POOL: OnceLock<Option<Runtime>> = OnceLock::new();
+    static POOL: OnceLock<Runtime> = OnceLock::new();
+    if let Some(pool) = POOL.get() {
+        return Some(pool);
+    }
+    try_thread().ok()?;
     let start = || {
         let threads = available_parallelism().map_or(1, usize::from).min(POOL_THREADS_MAX);
-        let pool = Builder::new_multi_thread()
+        Builder::new_multi_thread()
             .worker_threads(threads)
             .thread_name("background")
             // Never raise the priority of a process that already has a higher niceness.
             .on_thread_start(|| set_niceness(POOL_NICENESS.max(niceness())))
-            .build();
-        pool.inspect_err(|e| tracing::warn!("failed to start the low-priority threads: {e}")).ok()
+            .build()
     };
-    POOL.get_or_init(start).as_ref()
+    // Tokio panics if a worker does not start.
+    if let Err(second) = POOL.set(catch_unwind(start).ok()?.ok()?) {
+        second.shutdown_background();
+    }
+    POOL.get()
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Tests consensus through its public API with in-process nodes. All tests except `real_disk` and `shutdown`
-//! run on paused time. The tests share one binary because openraft's generics dominate the build time.
+//! Tests consensus through its public API with in-process nodes. All tests except `real_disk`, `shutdown` and one
+//! in `supervision` run on paused time. The tests share one binary because openraft's generics dominate the build time.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
@@ -22,6 +22,7 @@ mod shutdown;
 mod single;
 mod slow_disks;
 mod stalled_commits;
+mod supervision;
 mod three;
 mod unauthenticated_peers;
 mod versions;

@@ -3,6 +3,7 @@
 use super::out::MetricWriter;
 use arc_swap::ArcSwapOption;
 use prometheus_client::registry::Unit;
+use raft::util::on_thread;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -25,7 +26,7 @@ impl DiskUsage {
         loop {
             let data = data.clone();
             let sample = move || Some((FileSystemSpace::new(data.clone()).space().ok()?, bytes_below(&data)));
-            self.0.store(tokio::task::spawn_blocking(sample).await.ok().flatten().map(Arc::new));
+            self.0.store(on_thread(sample).await.ok().flatten().map(Arc::new));
             tokio::time::sleep(SAMPLE_INTERVAL).await;
         }
     }

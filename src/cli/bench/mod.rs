@@ -9,6 +9,7 @@ use super::{Failure, target::Target};
 use frames::{Frame, TopicTable};
 use indicatif::ProgressBar;
 use load::{Schedule, Sender, Tally};
+use raft::util::on_thread;
 use report::{LoadReport, Report, Usage};
 use std::cell::RefCell;
 use std::ops::RangeInclusive;
@@ -136,7 +137,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     args.check().map_err(Failure::arguments)?;
     Usage::of(&args.pid)?;
     // Use a single thread: cross-thread wakeups would take CPU away from a local nameserver.
-    let bench = tokio::task::spawn_blocking(move || {
+    let bench = on_thread(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|e| Failure::refused(format!("cannot start the runtime: {e}")))?;
         LocalSet::new().block_on(&runtime, Box::pin(bench(&args)))

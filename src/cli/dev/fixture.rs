@@ -2,6 +2,7 @@
 
 use super::{Args, NodeProcess, has_booted, members, start, write_pid_file};
 use crate::cli::{Failure, child, output};
+use raft::util::on_thread;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -113,7 +114,5 @@ async fn pause(node: &NodeProcess) -> Option<()> {
     child::signal(&node.child, Signal::STOP);
     let pid = Pid::from_raw(node.child.id()?.try_into().ok()?)?;
     let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-    tokio::task::spawn_blocking(move || waitid(WaitId::Pid(pid), options).ok()??.stopped().then_some(()))
-        .await
-        .ok()?
+    on_thread(move || waitid(WaitId::Pid(pid), options).ok()??.stopped().then_some(())).await.ok()?
 }

@@ -1,5 +1,6 @@
 //! Monitors free space on the data directory's disk.
 
+use raft::util::on_thread;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
@@ -39,7 +40,7 @@ impl SharedLevel {
 /// Samples the free space until the task is dropped.
 pub(super) async fn watch(mut guard: DiskGuard, level: SharedLevel, free_bytes: Sender<Option<u64>>) {
     loop {
-        let sampling = tokio::task::spawn_blocking(move || {
+        let sampling = on_thread(move || {
             let sampled = guard.sample();
             (guard, sampled)
         });

@@ -1,6 +1,7 @@
 //! Notices files that were deleted under a running node. Writes to an unlinked file still succeed, and are lost at
 //! the next start.
 
+use raft::util::on_thread;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -27,7 +28,7 @@ impl NeededFiles {
         while lost.get().is_none() {
             sleep(CHECK_INTERVAL).await;
             let files = self.clone();
-            if let Ok(Some(path)) = tokio::task::spawn_blocking(move || files.find_missing()).await {
+            if let Ok(Some(path)) = on_thread(move || files.find_missing()).await {
                 lost.get_or_init(|| path);
             }
         }

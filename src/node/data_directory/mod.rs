@@ -15,9 +15,11 @@ pub(crate) use access::give_to_owner_of;
 
 use crate::node::RunError;
 pub use disk_space::SharedLevel;
+use futures_util::future::BoxFuture;
 use lost_files::{LostFile, NeededFiles};
 use marked_snapshots::MarkedSnapshots;
 use raft::NodeId;
+use raft::util::on_thread;
 use raft_directory::RaftDirectory;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -32,7 +34,6 @@ use storage::snapshots::{RUNBOOK, SledSnapshots, SnapshotError, Snapshots};
 use storage::{ClusterVersion, LogId};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-use tokio_util::task::AbortOnDropHandle;
 
 /// How long to wait for another process to release the directory.
 const LOCK_WAIT: Duration = Duration::from_secs(1);
@@ -49,8 +50,13 @@ pub(crate) struct DataDirectory {
     pub(crate) state: Arc<dyn raft::Directory>,
     /// The most recent free space sample.
     pub(crate) free_bytes: watch::Receiver<Option<u64>>,
-    _space_watch: AbortOnDropHandle<()>,
-    files_watch: AbortOnDropHandle<()>,
+}
+
+/// The tasks that watch an open data directory.
+pub(crate) struct Watches {
+    pub(crate) space: BoxFuture<'static, ()>,
+    /// Ends once a file is lost.
+    pub(crate) files: BoxFuture<'static, ()>,
 }
 
 /// Opens a node's data directory, creating it if necessary.
@@ -61,7 +67,7 @@ pub(crate) async fn open(
     runtime: Arc<dyn Runtime>,
     log: LogOptions,
     space: SpaceLimits,
-) -> Result<DataDirectory, RunError> {
+) -> Result<(DataDirectory, Watches), RunError> {
     let started = Instant::now();
     loop {
         let path = data.to_owned();
@@ -73,7 +79,7 @@ pub(crate) async fn open(
             checked.map_err(|error| refused(&path, error))?;
             OpenedFiles::open(&path, node_id, runtime, log, space, wait_for_lock)
         };
-        let opening = tokio::task::spawn_blocking(opening).await;
+        let opening = on_thread(opening).await;
         match opening.map_err(|error| RunError::Failed(error.to_string()))?? {
             Some(opening) => return Ok(opening.start(data)),
             None => sleep(LOCK_PAUSE).await,
@@ -92,17 +98,17 @@ pub fn directory_with_space(
 impl DataDirectory {
     /// Stops the log writer.
     pub(crate) async fn close(&self) {
-        self.files_watch.abort();
         let log = Arc::clone(&self.log);
-        let _ = tokio::task::spawn_blocking(move || log.close()).await;
+        let _ = on_thread(move || log.close()).await;
     }
 }
 
-/// The opened files, before any task is spawned.
+/// The result of the blocking part of [`open`].
 struct OpenedFiles {
     opened: Opened,
     snapshots: SledSnapshots,
     guard: DiskGuard,
+    free_bytes: Option<u64>,
 }
 
 impl OpenedFiles {
@@ -124,33 +130,34 @@ impl OpenedFiles {
             opened => opened.map_err(|error| refused(path, error))?,
         };
         access::keep_private(path);
-        let guard = early.map_or_else(|| guard(path, space), Ok)?;
+        let mut guard = early.map_or_else(|| guard(path, space), Ok)?;
         let snapshots = SledSnapshots::open(&opened.directory.snapshots());
         let snapshots = snapshots.map_err(|error| snapshots_refused(path, error))?;
         check_snapshot(&opened, &snapshots)?;
-        Ok(Some(Self { opened, snapshots, guard }))
+        let free_bytes = guard.sample().ok().map(|status| status.free_bytes);
+        Ok(Some(Self { opened, snapshots, guard, free_bytes }))
     }
 
-    fn start(self, path: &Path) -> DataDirectory {
-        let Self { opened, snapshots, guard } = self;
+    fn start(self, path: &Path) -> (DataDirectory, Watches) {
+        let Self { opened, snapshots, guard, free_bytes } = self;
         let level = SharedLevel::new(guard.level());
         let marker = Arc::clone(opened.directory.marker());
-        let (samples, free_bytes) = watch::channel(None);
+        let (samples, free_bytes) = watch::channel(free_bytes);
         let lost = LostFile::default();
         let needed = NeededFiles {
             marker: path.join(MARKER_FILE),
             log: Arc::clone(&opened.log),
             snapshots: snapshots.clone(),
         };
-        DataDirectory {
+        let directory = DataDirectory {
             id: opened.directory.id(),
             log: opened.log,
             snapshots: Arc::new(MarkedSnapshots::new(snapshots, Arc::clone(&marker), Arc::clone(&lost))),
             state: Arc::new(RaftDirectory::new(marker, level.clone(), Arc::clone(&lost))),
-            _space_watch: AbortOnDropHandle::new(tokio::spawn(disk_space::watch(guard, level, samples))),
-            files_watch: AbortOnDropHandle::new(tokio::spawn(needed.watch(lost))),
             free_bytes,
-        }
+        };
+        let space = Box::pin(disk_space::watch(guard, level, samples));
+        (directory, Watches { space, files: Box::pin(needed.watch(lost)) })
     }
 }
 

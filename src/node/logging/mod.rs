@@ -143,13 +143,15 @@ fn with_node(event: &str, format: LogFormat) -> Cow<'_, str> {
 }
 
 /// Runs `work`, which may block on a terminal or a pipe, and stops waiting for it after [`EXIT_TIMEOUT`].
-pub(crate) fn briefly(work: impl FnOnce() + Send + 'static) {
+pub(crate) fn briefly<F: FnOnce() + Send + 'static>(work: F) {
+    let (sender, given) = channel::<F>();
     let (done, finished) = channel();
-    std::thread::spawn(move || {
-        work();
-        // The receiver is gone if the timeout has expired.
-        let _ = done.send(());
-    });
+    // The receiver is gone if the timeout has expired.
+    let thread = std::thread::Builder::new().spawn(move || done.send(given.recv().map(|work| work())));
+    if thread.is_err() {
+        return work();
+    }
+    let _ = sender.send(work);
     let _ = finished.recv_timeout(EXIT_TIMEOUT);
 }
 

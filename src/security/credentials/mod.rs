@@ -23,6 +23,7 @@ pub use provider::provider;
 
 use arc_swap::ArcSwap;
 use certificates::Role;
+use raft::util::on_thread;
 use raft::{Alert, PeerCredentials, PeerTls};
 use rustls::{ClientConfig, ServerConfig};
 use secrets::SecretFile;
@@ -97,7 +98,7 @@ impl Credentials {
             let address = peer_address();
             let poll =
                 move || this.watched.iter().for_each(|watched| watched.poll(address.as_deref(), now()));
-            drop(tokio::task::spawn_blocking(poll).await);
+            drop(on_thread(poll).await);
         }
     }
 

@@ -1,6 +1,7 @@
 //! The real file system.
 
 use super::{File, Files, Lock};
+use rustix::io::Errno;
 use std::fs;
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -11,6 +12,9 @@ use std::time::Duration;
 /// Retry count and interval for a lock held by another process.
 const LOCK_TRIES: u32 = 20;
 const LOCK_PAUSE: Duration = Duration::from_millis(50);
+/// Retry count and interval for opening a file while descriptors or kernel memory are short, 20 s in total.
+const SHORTAGE_TRIES: u32 = 200;
+const SHORTAGE_PAUSE: Duration = Duration::from_millis(100);
 /// Write size for zero-filling on file systems that cannot preallocate.
 const ZEROS_BYTES: usize = 64 << 10;
 
@@ -30,7 +34,7 @@ impl Files for SystemFiles {
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for item in fs::read_dir(dir)? {
+        for item in patiently(|| fs::read_dir(dir))? {
             names.push(item?.file_name().to_string_lossy().into_owned());
         }
         names.sort();
@@ -38,12 +42,12 @@ impl Files for SystemFiles {
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn File>> {
-        let file = fs::OpenOptions::new().read(true).write(true).create_new(true).open(path)?;
+        let file = patiently(|| fs::OpenOptions::new().read(true).write(true).create_new(true).open(path))?;
         Ok(Arc::new(SystemFile(file)))
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn File>> {
-        let file = fs::OpenOptions::new().read(true).write(true).open(path)?;
+        let file = patiently(|| fs::OpenOptions::new().read(true).write(true).open(path))?;
         Ok(Arc::new(SystemFile(file)))
     }
 
@@ -57,7 +61,7 @@ impl Files for SystemFiles {
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
-        fs::File::open(dir)?.sync_all()
+        patiently(|| fs::File::open(dir))?.sync_all()
     }
 
     #[allow(clippy::disallowed_methods, reason = "flock cannot be awaited with a deadline")]
@@ -72,6 +76,21 @@ impl Files for SystemFiles {
         }
         Err(io::ErrorKind::WouldBlock.into())
     }
+}
+
+/// Waits out a passing shortage, because any error ends the log.
+#[allow(clippy::disallowed_methods, reason = "nothing signals that a descriptor is free")]
+fn patiently<T>(open: impl Fn() -> io::Result<T>) -> io::Result<T> {
+    let is_shortage = |error: &io::Error| {
+        matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM))
+    };
+    for _ in 0..SHORTAGE_TRIES {
+        match open() {
+            Err(error) if is_shortage(&error) => std::thread::sleep(SHORTAGE_PAUSE),
+            result => return result,
+        }
+    }
+    open()
 }
 
 impl File for SystemFile {
@@ -95,7 +114,7 @@ impl File for SystemFile {
         let flags = rustix::fs::FallocateFlags::empty();
         match rustix::io::retry_on_intr(|| rustix::fs::fallocate(&self.0, flags, old, length - old)) {
             Ok(()) => Ok(()),
-            Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => self.write_zeros(old, length),
+            Err(Errno::OPNOTSUPP | Errno::NOSYS) => self.write_zeros(old, length),
             Err(e) => Err(e.into()),
         }
     }

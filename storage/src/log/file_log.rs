@@ -192,6 +192,10 @@ impl Log for FileLog {
         self.shared.lock().oldest().map(|since| since.elapsed())
     }
 
+    fn failure(&self) -> Option<io::Error> {
+        self.shared.lock().failure()
+    }
+
     fn close(&self) {
         self.submit(Operation::Close, Box::new(|_| ()), |_, _, _| Ok(()));
         self.step();

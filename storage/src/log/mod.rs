@@ -119,6 +119,12 @@ pub trait Log: Send + Sync + 'static {
     /// Returns how long the oldest write that is not yet durable has been waiting.
     fn oldest_wait(&self) -> Option<Duration>;
 
+    /// Returns the error that has made the log unwritable for good, if any. Does not block.
+    #[doc(hidden)]
+    fn failure(&self) -> Option<io::Error> {
+        None
+    }
+
     /// Blocks until all earlier writes are durable, then stops the writer. Later writes fail.
     fn close(&self);
 }

@@ -27,6 +27,7 @@ struct Inner {
     /// polls from another thread.
     clock: Option<Handle>,
     reads_fail: bool,
+    has_failed: bool,
 }
 
 impl MemoryLog {
@@ -47,6 +48,11 @@ impl MemoryLog {
     /// Makes all subsequent reads fail.
     pub fn fail_reads(&self) {
         self.inner.lock().reads_fail = true;
+    }
+
+    /// Reports a failure that no caller has met, as after an error in housekeeping.
+    pub fn fail_while_idle(&self) {
+        self.inner.lock().has_failed = true;
     }
 
     fn done(&self, mut inner: parking_lot::MutexGuard<'_, Inner>, done: Done) {
@@ -138,6 +144,10 @@ impl Log for MemoryLog {
         let (since, waiting) = inner.waiting.as_ref()?;
         let _clock = inner.clock.as_ref().map(Handle::enter);
         (!waiting.is_empty()).then(|| since.elapsed())
+    }
+
+    fn failure(&self) -> Option<io::Error> {
+        self.inner.lock().has_failed.then(|| io::Error::other("the log is no longer writable"))
     }
 
     fn close(&self) {}

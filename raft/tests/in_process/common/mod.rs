@@ -162,7 +162,7 @@ pub fn slow_clock_for_watchdog() {
     tokio::spawn(async {
         loop {
             // The paused clock stands still while blocking work runs.
-            tokio::task::spawn_blocking(|| std::thread::sleep(STEP / 2)).await.unwrap();
+            raft::util::on_thread(|| std::thread::sleep(STEP / 2)).await.unwrap();
             sleep(STEP).await;
         }
     });

@@ -35,6 +35,9 @@ impl Writer {
         sequence: u64,
         meta: SnapshotMeta,
     ) -> Result<Self, SnapshotError> {
+        // sled starts its threads once, at its first write, and waits for good if none of them started.
+        let thread = std::thread::Builder::new().spawn(|| ());
+        thread.map_err(|source| io_error("start a thread for the snapshot", &shared.directory, source))?;
         let mut writer = Self {
             directory: directories::unfinished(&shared.directory, sequence),
             shared,

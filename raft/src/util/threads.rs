@@ -1,0 +1,64 @@
+//! Blocking threads for a process that may be at its thread limit, where tokio's `spawn_blocking` panics.
+
+use parking_lot::Mutex;
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio::time::sleep;
+
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// Starts a thread that ends at once.
+///
+/// # Errors
+/// The process is at a limit on threads or on memory.
+pub fn try_thread() -> io::Result<()> {
+    std::thread::Builder::new().spawn(|| ()).map(drop)
+}
+
+/// Runs `work` on a blocking thread. Waits while no thread can be started.
+///
+/// # Errors
+/// The work panicked, or the runtime is shutting down.
+pub async fn on_thread<T: Send + 'static>(mut work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
+    loop {
+        match start(work) {
+            Ok(running) => return running.result().await,
+            Err(returned) => work = returned,
+        }
+        // Each attempt through tokio would log another panic.
+        loop {
+            sleep(RETRY_DELAY).await;
+            if try_thread().is_ok() {
+                break;
+            }
+        }
+    }
+}
+
+/// Work that has been handed to a thread.
+pub(super) struct Running<T>(oneshot::Receiver<T>);
+
+impl<T> Running<T> {
+    pub(super) async fn result(self) -> io::Result<T> {
+        self.0.await.map_err(|_| io::Error::other("the work panicked, or the runtime is shutting down"))
+    }
+}
+
+/// Hands `work` to a blocking thread, or returns it if there is none and none can be started.
+#[expect(clippy::disallowed_methods, reason = "the one caller, which handles its panic")]
+pub(super) fn start<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(work: F) -> Result<Running<T>, F> {
+    let (sender, result) = oneshot::channel();
+    // Tokio keeps the task queued when it panics, so the work goes to whoever takes it first.
+    let slot = Arc::new(Mutex::new(Some(work)));
+    let shared = Arc::clone(&slot);
+    let task = move || {
+        let work = shared.lock().take();
+        // The caller may have given up.
+        work.map(|work| drop(sender.send(work())))
+    };
+    let spawned = catch_unwind(AssertUnwindSafe(|| tokio::task::spawn_blocking(task)));
+    spawned.err().and_then(|_| slot.lock().take()).map_or(Ok(Running(result)), Err)
+}

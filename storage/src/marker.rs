@@ -9,7 +9,7 @@
 //!
 //! The file is replaced atomically: write a temporary file, sync it, rename it, and sync the directory.
 
-use crate::files::{Files, Lock, read_exact_at};
+use crate::files::{Files, Lock, is_gone, read_exact_at};
 use crate::log_place::{LogPlace, TruncatedTail};
 use crate::{ClusterVersion, LogId};
 use parking_lot::Mutex;
@@ -227,6 +227,24 @@ impl MarkerFile {
     #[must_use]
     pub fn get(&self) -> Marker {
         self.marker.lock().clone()
+    }
+
+    /// Returns the marker's path if the file was deleted, damaged, or replaced with another or an older one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn find_lost(&self) -> Option<PathBuf> {
+        // Read first: the file may be ahead of it during an update, but is never behind.
+        let own = self.get();
+        let is_current = |found: Marker| {
+            (found.directory_id, found.starts) == (own.directory_id, own.starts)
+                && found.cluster_id >= own.cluster_id
+                && found.last_segment >= own.last_segment
+        };
+        let is_lost = match Self::read(&*self.files, &self.dir) {
+            Ok(bytes) => !bytes.is_some_and(|bytes| Marker::decode(&bytes).is_ok_and(is_current)),
+            Err(error) => is_gone(&error),
+        };
+        is_lost.then(|| self.dir.join(MARKER_FILE))
     }
 
     /// Updates the marker durably. Blocks for two syncs, unless nothing changed.

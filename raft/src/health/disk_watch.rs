@@ -1,4 +1,4 @@
-//! Reacts to a hung or full disk, and to deleted files: the node refuses commands, transfers leadership and, as a
+//! Reacts to a hung or full disk, and to lost files: the node refuses commands, transfers leadership and, as a
 //! last resort, exits.
 
 use crate::api::{AlertKey, NodeId};
@@ -122,8 +122,8 @@ impl DiskWatch {
     /// Keeps a node that has lost a file out of the leadership. It stays up, since its memory may be the last copy.
     async fn withdraw(&self, lost: &Path) {
         let text = format!(
-            "{} was deleted, so this node accepts no more writes. Do not restart it before you have run \
-             `raft-namesrv backup`; see `raft-namesrv docs data-directory`",
+            "{} was deleted or changed, so this node accepts no more writes. Do not restart it before you have \
+             run `raft-namesrv backup`; see `raft-namesrv docs data-directory`",
             lost.display()
         );
         self.local.alerts.raise(AlertKey::Disk, text);

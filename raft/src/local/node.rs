@@ -238,7 +238,7 @@ impl DiskState {
     /// Returns the reason if this node, as the leader, must not append.
     pub(crate) fn refuses_appends(&self) -> Option<String> {
         if self.has_lost_files() {
-            return Some("files were deleted from the leader's data directory".into());
+            return Some("files were deleted or changed in the leader's data directory".into());
         }
         if self.is_hung() {
             return Some("the leader's disk is not responding".into());

@@ -82,7 +82,7 @@ impl RaftRpc {
             return Reply::Unavailable("the disk is full".into());
         }
         if self.local.disk.has_lost_files() {
-            return Reply::Unavailable("files were deleted from the data directory".into());
+            return Reply::Unavailable("files were deleted or changed in the data directory".into());
         }
         if let Some((id, needed)) = append.first_beyond(self.local.options.known_version) {
             return self.not_known(id, needed);

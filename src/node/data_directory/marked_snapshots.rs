@@ -32,7 +32,7 @@ impl Snapshots for MarkedSnapshots {
     fn begin(&self, meta: SnapshotMeta) -> io::Result<Box<dyn SnapshotWriter>> {
         // The purge that follows would fail and end the process, which may have the only copy of the tables.
         if let Some(path) = self.lost.get() {
-            return Err(io::Error::other(format!("{} was deleted", path.display())));
+            return Err(io::Error::other(format!("{} was deleted or changed", path.display())));
         }
         let last = meta.last;
         let writer = self.snapshots.begin(meta)?;

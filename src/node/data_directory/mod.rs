@@ -28,7 +28,6 @@ use storage::directory::{Directory, OpenError, Opened};
 use storage::disk::{DiskGuard, FileSystemSpace, SpaceLimits};
 use storage::files::SystemFiles;
 use storage::log::{Log, LogOptions, LogState};
-use storage::marker::MARKER_FILE;
 use storage::runtime::Runtime;
 use storage::snapshots::{RUNBOOK, SledSnapshots, SnapshotError, Snapshots};
 use storage::{ClusterVersion, LogId};
@@ -81,7 +80,7 @@ pub(crate) async fn open(
         };
         let opening = on_thread(opening).await;
         match opening.map_err(|error| RunError::Failed(error.to_string()))?? {
-            Some(opening) => return Ok(opening.start(data)),
+            Some(opening) => return Ok(opening.start()),
             None => sleep(LOCK_PAUSE).await,
         }
     }
@@ -138,14 +137,14 @@ impl OpenedFiles {
         Ok(Some(Self { opened, snapshots, guard, free_bytes }))
     }
 
-    fn start(self, path: &Path) -> (DataDirectory, Watches) {
+    fn start(self) -> (DataDirectory, Watches) {
         let Self { opened, snapshots, guard, free_bytes } = self;
         let level = SharedLevel::new(guard.level());
         let marker = Arc::clone(opened.directory.marker());
         let (samples, free_bytes) = watch::channel(free_bytes);
         let lost = LostFile::default();
         let needed = NeededFiles {
-            marker: path.join(MARKER_FILE),
+            marker: Arc::clone(&marker),
             log: Arc::clone(&opened.log),
             snapshots: snapshots.clone(),
         };

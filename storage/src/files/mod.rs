@@ -123,6 +123,12 @@ pub trait File: Send + Sync + fmt::Debug + 'static {
     fn sync(&self) -> io::Result<()>;
 }
 
+/// Returns whether an error shows that a file, or its end, is no longer there. Other errors may pass.
+pub(crate) fn is_gone(error: &io::Error) -> bool {
+    use io::ErrorKind::{NotADirectory, NotFound, UnexpectedEof};
+    matches!(error.kind(), NotFound | NotADirectory | UnexpectedEof)
+}
+
 /// Reads exactly `length` bytes at an offset.
 ///
 /// # Errors

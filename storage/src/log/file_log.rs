@@ -95,16 +95,21 @@ impl FileLog {
         if self.mode == WriterMode::Thread { 0 } else { self.shared.step() }
     }
 
-    /// Returns the log's files. Blocks until the current write has ended.
+    /// Returns a file of the log that was deleted, emptied or replaced, so that the next start would fail. Blocks
+    /// until the current write has ended.
     #[doc(hidden)]
     #[must_use]
-    pub fn paths(&self) -> Vec<PathBuf> {
-        let paths = self.shared.writer.lock().paths();
-        // A call that found the writer locked has left its request in the queue.
-        if self.mode == WriterMode::Inline {
-            self.shared.step();
-        }
-        paths
+    pub fn find_lost(&self) -> Option<PathBuf> {
+        let find = || {
+            let needed = self.shared.writer.lock().needed();
+            // A call that found the writer locked has left its request in the queue.
+            if self.mode == WriterMode::Inline {
+                self.shared.step();
+            }
+            needed.find_lost()
+        };
+        // The writer may have shortened or removed the file itself since it was listed.
+        find().filter(|path| find().as_ref() == Some(path))
     }
 
     /// Applies `change` to the index, so that the effect is visible immediately, and queues the request.

@@ -35,6 +35,8 @@ pub(crate) struct Segment {
     pub(crate) salt: u64,
     /// Size at creation, in bytes.
     pub(crate) size: u64,
+    /// The file is at least this long: its size at first, and the end of its records once it is finished.
+    pub(crate) length_min: u64,
     /// Highest entry index ever written to this segment.
     pub(crate) index_max: Option<u64>,
 }
@@ -91,18 +93,18 @@ impl Segment {
         file.allocate(size)?;
         file.write_at(&header, 0)?;
         file.sync()?;
-        Ok(Self { number, path, file, salt, size, index_max: None })
+        Ok(Self { number, path, file, salt, size, length_min: size, index_max: None })
     }
 
-    /// Decodes and validates the header of an open file.
+    /// Decodes and validates the header of an open file with these contents.
     pub(crate) fn decode(
         path: PathBuf,
         file: Arc<dyn File>,
         number: u64,
         directory_id: u128,
-        header: &[u8],
+        bytes: &[u8],
     ) -> Result<Self, SegmentError> {
-        let header = header.get(..64).ok_or(SegmentError::Header)?;
+        let header = bytes.get(..64).ok_or(SegmentError::Header)?;
         if header[..8] != MAGIC || XxHash3_64::oneshot(&header[..56]) != u64_at(header, 56) {
             return Err(SegmentError::Header);
         }
@@ -117,7 +119,24 @@ impl Segment {
         if u64_at(header, 16) != number {
             return Err(SegmentError::Name(u64_at(header, 16)));
         }
-        Ok(Self { number, path, file, salt: u64_at(header, 24), size: u64_at(header, 48), index_max: None })
+        let (salt, size) = (u64_at(header, 24), u64_at(header, 48));
+        Ok(Self { number, path, file, salt, size, length_min: bytes.len() as u64, index_max: None })
+    }
+
+    /// Returns whether the file at this segment's path is still the one that was written up to `end`. It compares
+    /// the last bytes instead of inode numbers, which some file systems do not keep stable.
+    pub(crate) fn is_in_place(&self, files: &dyn Files, directory_id: u128, end: u64) -> io::Result<bool> {
+        let found = files.open(&self.path)?;
+        if found.length()? < self.length_min {
+            return Ok(false);
+        }
+        let bytes_before = |file: &dyn File, end: u64| {
+            read_exact_at(file, end.saturating_sub(SEGMENT_HEADER_BYTES), SEGMENT_HEADER_BYTES as usize)
+        };
+        let header = bytes_before(&*found, SEGMENT_HEADER_BYTES)?;
+        let decoded = Self::decode(self.path.clone(), Arc::clone(&found), self.number, directory_id, &header);
+        Ok(decoded.is_ok_and(|decoded| decoded.salt == self.salt)
+            && bytes_before(&*found, end)? == bytes_before(&*self.file, end)?)
     }
 
     /// Records that an entry was written to this segment.

@@ -3,7 +3,7 @@
 use super::recovery::Scan;
 use super::segment::{Identity, Segment, name};
 use crate::ClusterVersion;
-use crate::files::Files;
+use crate::files::{Files, is_gone};
 use crate::log_place::LogPlace;
 use crate::marker::MarkerFile;
 use crate::runtime::Runtime;
@@ -42,6 +42,28 @@ pub(crate) struct SegmentFiles {
     opened: Vec<Segment>,
 }
 
+/// A copy of the list of segments, so that checking them does not hold up the writer.
+pub(crate) struct NeededSegments {
+    files: Arc<dyn Files>,
+    directory_id: u128,
+    segments: Vec<Segment>,
+    synced: LogPlace,
+}
+
+impl NeededSegments {
+    /// Returns the first segment that was deleted, emptied or replaced.
+    pub(crate) fn find_lost(self) -> Option<PathBuf> {
+        let is_lost = |segment: &Segment| {
+            let end =
+                if segment.number == self.synced.segment { self.synced.offset } else { segment.length_min };
+            segment
+                .is_in_place(&*self.files, self.directory_id, end)
+                .map_or_else(|error| is_gone(&error), |is| !is)
+        };
+        self.segments.iter().find(|segment| is_lost(segment)).map(|segment| segment.path.clone())
+    }
+}
+
 impl SegmentFiles {
     /// Takes over the segments that recovery found.
     pub(crate) fn new(environment: LogEnvironment, scan: &Scan) -> Self {
@@ -60,9 +82,14 @@ impl SegmentFiles {
         self.used.back()
     }
 
-    /// Returns the files that the next start needs.
-    pub(crate) fn paths(&self) -> Vec<PathBuf> {
-        self.used.iter().chain(&self.spares).map(|segment| segment.path.clone()).collect()
+    /// Returns the files that the next start needs, given that the log is durable up to `synced`.
+    pub(crate) fn needed(&self, synced: LogPlace) -> NeededSegments {
+        NeededSegments {
+            files: Arc::clone(&self.environment.files),
+            directory_id: self.directory_id,
+            segments: self.used.iter().chain(&self.spares).cloned().collect(),
+            synced,
+        }
     }
 
     pub(crate) fn current_mut(&mut self) -> Option<&mut Segment> {

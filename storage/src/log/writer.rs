@@ -4,14 +4,13 @@
 use super::record::{Checkpoint, Record};
 use super::recovery::Scan;
 use super::segment::{SEGMENT_HEADER_BYTES, Segment};
-use super::segment_files::{LogEnvironment, SegmentFiles};
+use super::segment_files::{LogEnvironment, NeededSegments, SegmentFiles};
 use super::{Entry, Payload};
 use crate::deliberate_bug::Bug;
 use crate::entry::needed_version;
 use crate::log_place::LogPlace;
 use crate::{ClusterVersion, LogId, Vote};
 use std::io;
-use std::path::PathBuf;
 
 /// The write buffer is flushed when it reaches this size.
 const WRITE_BYTES: usize = 4 << 20;
@@ -91,9 +90,9 @@ impl Writer {
         self.segments.take_opened()
     }
 
-    /// See [`SegmentFiles::paths`].
-    pub(crate) fn paths(&self) -> Vec<PathBuf> {
-        self.segments.paths()
+    /// See [`SegmentFiles::needed`].
+    pub(crate) fn needed(&self) -> NeededSegments {
+        self.segments.needed(self.synced)
     }
 
     /// Writes and syncs a batch. Returns the positions of its entries.
@@ -256,9 +255,10 @@ impl Writer {
         self.encode(&Record::End)?;
         self.flush()?;
         self.sync()?;
-        if let Some(segment) = self.segments.current()
+        if let Some(segment) = self.segments.current_mut()
             && self.capacity > self.end
         {
+            segment.length_min = self.end;
             segment.file.set_length(self.end)?;
         }
         self.next_segment()?;

@@ -39,7 +39,11 @@ pub(super) fn remove(directory: &Path) -> Result<(), SnapshotError> {
         }
         fs::remove_dir_all(&doomed)
     };
-    remove().map_err(|source| io_error("remove the obsolete snapshot", directory, source))
+    // Someone else may have deleted it.
+    let removed = remove().or_else(
+        |error: io::Error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) },
+    );
+    removed.map_err(|source| io_error("remove the obsolete snapshot", directory, source))
 }
 
 /// The contents of the snapshots directory.

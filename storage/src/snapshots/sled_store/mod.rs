@@ -112,13 +112,29 @@ impl SledSnapshots {
         SealedSnapshot::open(folder.to_owned(), 0).map(|snapshot| (snapshot.pointer.meta.clone(), snapshot))
     }
 
-    /// Returns the main files of the newest snapshot.
+    /// Returns the newest snapshot's directory if a file in it was deleted or changed. An older snapshot in that
+    /// state is removed instead: the next start does not need it, but would stop at it.
     #[doc(hidden)]
     #[must_use]
-    pub fn newest_paths(&self) -> Vec<PathBuf> {
-        let state = self.shared.state();
-        let newest = state.kept.last().into_iter();
-        newest.flat_map(|kept| [seal::SEAL, "conf", "db"].map(|name| kept.directory.join(name))).collect()
+    pub fn find_lost(&self) -> Option<PathBuf> {
+        // Holding a snapshot keeps the store from deleting it.
+        let mut kept = self.shared.state().kept.clone();
+        let newest = kept.pop()?;
+        if newest.is_lost() {
+            return Some(newest.directory.clone());
+        }
+        for older in kept.into_iter().filter(|older| older.is_lost()) {
+            tracing::warn!(
+                "dropping the older snapshot {}: its files were deleted or changed",
+                older.directory.display()
+            );
+            let mut state = self.shared.state();
+            let damaged: Vec<_> = state.kept.extract_if(.., |kept| Arc::ptr_eq(kept, &older)).collect();
+            state.retired.extend(damaged);
+        }
+        drop(newest);
+        self.shared.prune(None);
+        None
     }
 
     /// Reads every chunk of every retained snapshot.

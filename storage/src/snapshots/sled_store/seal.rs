@@ -8,12 +8,15 @@ use super::record::{decode_checked, encode_checked, later_format};
 use crate::directory::is_hidden;
 use crate::snapshots::SnapshotError;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs::{self, DirEntry, File};
 use std::io::{self, Read, Write};
 use std::path::Path;
+use std::time::SystemTime;
 use twox_hash::XxHash3_128;
 
-pub(super) const SEAL: &str = "seal";
+const SEAL: &str = "seal";
 
 /// Upper bound on the size of a valid seal.
 const SEAL_BYTES_MAX: u64 = 64 << 10;
@@ -68,6 +71,22 @@ impl Seal {
 
     /// Verifies the directory's files against its seal.
     pub(super) fn check(directory: &Path) -> Result<(), SnapshotError> {
+        let (sealed, found) = (Self::read(directory)?, Self::of(directory)?);
+        let reason = sealed.difference(&found).or_else(|| sealed.addition(&found));
+        reason
+            .map_or(Ok(()), |reason| Err(SnapshotError::Damaged { directory: directory.to_owned(), reason }))
+    }
+
+    /// Returns whether the seal or a sealed file is missing or has changed. An added file destroys nothing.
+    pub(super) fn is_broken(directory: &Path) -> io::Result<bool> {
+        match Self::read(directory).and_then(|sealed| Ok(sealed.difference(&Self::of(directory)?))) {
+            Ok(difference) => Ok(difference.is_some()),
+            Err(SnapshotError::Io { source, .. }) => Err(source),
+            Err(_) => Ok(true),
+        }
+    }
+
+    fn read(directory: &Path) -> Result<Self, SnapshotError> {
         let damaged = |reason| SnapshotError::Damaged { directory: directory.to_owned(), reason };
         let mut bytes = Vec::new();
         let file = File::open(directory.join(SEAL));
@@ -81,12 +100,10 @@ impl Seal {
         if let Some(found) = later_format(&bytes) {
             return Err(SnapshotError::Format { directory: directory.to_owned(), found });
         }
-        let sealed: Self = decode_checked("seal", &bytes).map_err(damaged)?;
-        let found = Self::of(directory)?;
-        sealed.difference(&found).map_or(Ok(()), |reason| Err(damaged(reason)))
+        decode_checked("seal", &bytes).map_err(damaged)
     }
 
-    /// Describes the first file that does not match the seal.
+    /// Describes the first sealed file that does not match.
     fn difference(&self, found: &Self) -> Option<String> {
         // Older releases sealed hidden files too.
         for file in self.files.iter().filter(|file| !is_hidden(&file.name)) {
@@ -102,9 +119,25 @@ impl Seal {
                 Some(_) => {}
             }
         }
+        None
+    }
+
+    fn addition(&self, found: &Self) -> Option<String> {
         let foreign = found.files.iter().find(|file| !self.files.iter().any(|own| own.name == file.name));
         foreign.map(|file| format!("unexpected file {}", file.name))
     }
+}
+
+/// Each file's name, length and time of last change: cheap to get, and different after any write.
+pub(super) type Stamp = BTreeMap<OsString, (u64, SystemTime)>;
+
+pub(super) fn stamp(directory: &Path) -> io::Result<Stamp> {
+    let of_file = |entry: io::Result<DirEntry>| {
+        let entry = entry?;
+        let metadata = entry.metadata()?;
+        Ok((entry.file_name(), (metadata.len(), metadata.modified()?)))
+    };
+    visible_entries(directory)?.map(of_file).collect()
 }
 
 /// Syncs a directory and every file in it.

@@ -3,7 +3,8 @@
 use super::database::Database;
 use super::directories;
 use super::record::{POINTER_KEY, Pointer, chunk_key, decode_checked, decode_chunk};
-use super::seal::Seal;
+use super::seal::{Seal, Stamp, stamp};
+use crate::files::is_gone;
 use crate::snapshots::{SnapshotError, SnapshotReader};
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -19,6 +20,8 @@ pub(super) struct SealedSnapshot {
     pub(super) sequence: u64,
     pub(super) pointer: Pointer,
     reader: Mutex<Reader>,
+    /// The files as they were when they last matched the seal.
+    verified: Mutex<Stamp>,
 }
 
 #[derive(Debug)]
@@ -30,7 +33,8 @@ enum Reader {
 impl SealedSnapshot {
     /// Wraps a snapshot that was just sealed.
     pub(super) fn new(directory: PathBuf, sequence: u64, pointer: Pointer) -> Self {
-        Self { directory, sequence, pointer, reader: Mutex::new(Reader::Closed) }
+        let verified = Mutex::new(stamp(&directory).unwrap_or_default());
+        Self { directory, sequence, pointer, reader: Mutex::new(Reader::Closed), verified }
     }
 
     /// Loads an existing snapshot: verifies its seal and reads its pointer record.
@@ -38,6 +42,21 @@ impl SealedSnapshot {
         Seal::check(&directory)?;
         let pointer = read_pointer(&Database::open(&directory)?, &directory)?;
         Ok(Self::new(directory, sequence, pointer))
+    }
+
+    /// Returns whether a file was deleted or changed. Reads the files only if they have been touched.
+    pub(super) fn is_lost(&self) -> bool {
+        let check = || {
+            let now = stamp(&self.directory)?;
+            let mut verified = self.verified.lock();
+            if now != *verified && Seal::is_broken(&self.directory)? {
+                return Ok(true);
+            }
+            *verified = now;
+            Ok(false)
+        };
+        // sled may remove a temporary file between the listing and the read, so a missing file needs a second look.
+        check().or_else(|_| check()).unwrap_or_else(|error: io::Error| is_gone(&error))
     }
 
     /// Deletes the snapshot, which must have no readers left.

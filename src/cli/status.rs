@@ -162,6 +162,9 @@ fn tolerance(cluster: &ClusterView) -> String {
         _ if cluster.alerts.iter().any(|alert| alert.key == AlertView::NO_QUORUM) => {
             "writes are refused".to_owned()
         }
+        _ if cluster.alerts.iter().any(|alert| alert.key.starts_with(AlertView::COMMITS_STALLED)) => {
+            "writes are stalled".to_owned()
+        }
         _ if !is_led => "no member has responded".to_owned(),
         0 => "writes stop if a voter fails".to_owned(),
         1 => "the failure of one voter is tolerated".to_owned(),

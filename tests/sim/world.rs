@@ -3,6 +3,7 @@
 mod controller_commands;
 mod evictions;
 mod failovers;
+mod links;
 mod maintenance;
 mod membership;
 mod phases;

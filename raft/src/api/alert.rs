@@ -67,7 +67,7 @@ pub enum AlertKey {
     InitialCommands,
     /// Peers cannot reach this node at its configured address.
     OwnAddress,
-    /// The disk is hung, or files were deleted from it.
+    /// The disk is hung, or files on it were deleted or changed.
     Disk,
     /// The disk is nearly full.
     DiskSpace,
@@ -113,6 +113,8 @@ pub enum AlertKey {
     Unknown(String),
     /// This node leads and a majority responds, but its entries are not committed.
     CommitsStalled,
+    /// This node cannot open a connection to this member, or large messages to it get lost.
+    LinkTo(NodeId),
 }
 
 const CREDENTIALS: &str = "credentials";
@@ -159,6 +161,7 @@ impl AlertKey {
             Self::DirectoryOf(_) => Alert::DIRECTORY_OF,
             Self::IncarnationOf(_) => Alert::START_OF,
             Self::StateOf(_) => Alert::STATE_OF,
+            Self::LinkTo(_) => "link to node",
             Self::Unknown(key) => key,
         }
     }
@@ -172,6 +175,7 @@ impl AlertKey {
             | Self::RefusedBy(id)
             | Self::DirectoryOf(id)
             | Self::IncarnationOf(id)
+            | Self::LinkTo(id)
             | Self::StateOf(id) => Some(*id),
             _ => None,
         }
@@ -186,7 +190,7 @@ impl AlertKey {
         candidates.find(|key| key.to_string() == encoded).unwrap_or_else(|| Self::Unknown(encoded.to_owned()))
     }
 
-    fn all(id: NodeId, credentials: &str) -> [Self; 32] {
+    fn all(id: NodeId, credentials: &str) -> [Self; 33] {
         [
             Self::NoLeader,
             Self::Unreached,
@@ -220,6 +224,7 @@ impl AlertKey {
             Self::IncarnationOf(id),
             Self::StateOf(id),
             Self::CommitsStalled,
+            Self::LinkTo(id),
         ]
     }
 }
@@ -249,7 +254,7 @@ mod tests {
              tail,directory,outdated directory,eviction guard,adoption,no users,no master,single \
              copy,unclean election,failover suspended,refused brokers,credentials peer \
              secret,node 7,version of node 7,refused by node 7,directory of node 7,start of node 7,state of \
-             7,commits stalled"
+             7,commits stalled,link to node 7"
         );
         assert_eq!(encoded.map(|key| AlertKey::decode(&key)), keys);
         assert_eq!(AlertKey::decode("moon phase 3"), AlertKey::Unknown("moon phase 3".into()));

@@ -1,5 +1,5 @@
 //! Tracks members that the leader cannot reach. Logs once when a member is lost and once when it returns,
-//! with an alert in between. Followers need no connections to each other, so they report nothing.
+//! with an alert in between. It goes by heartbeats, which show a lost member sooner than probes do.
 
 use crate::api::{Member, MemberStatus, NodeId};
 use crate::consensus::raft::{Raft, answered};

@@ -11,8 +11,9 @@ use crate::consensus::raft::Raft;
 use crate::consensus::runtime::NodeContext;
 use crate::consensus::state_machine::StateMachine;
 use crate::consensus::types::member_set;
-use crate::health::commit_watch::CommitWatch;
 use crate::health::disk_watch::{self, DiskWatch};
+use crate::health::leader_watch::LeaderWatch;
+use crate::health::link_watch::LinkWatch;
 use crate::health::member_watch::MemberWatch;
 use crate::health::state_check::StateCheck;
 use crate::health::status::StatusReporter;
@@ -179,12 +180,16 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
         .map_err(|e| OpenError::Failed(format!("failed to start the disk watchdog: {e}")))?;
     let disk_watch =
         DiskWatch::new(local.clone(), raft.clone(), monitor.clone(), transfer.clone(), peers.clone());
-    let commit_watch = CommitWatch {
+    let leader_watch = LeaderWatch {
         local: local.clone(),
         raft: raft.clone(),
+        applied: applied.clone(),
         monitor: monitor.clone(),
         peers: peers.clone(),
+        proposer: proposer.clone(),
+        transfer: transfer.clone(),
     };
+    let link_watch = LinkWatch { local: local.clone(), peers: peers.clone() };
     let member_watch = Arc::new(MemberWatch::new(local.clone(), raft.clone(), monitor.clone()));
     let state_check = Arc::new(StateCheck {
         local: local.clone(),
@@ -247,7 +252,8 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
         tasks.spawn_lasting("batcher", batcher.run());
         tasks.spawn_lasting("snapshots", snapshot_driver.run());
         tasks.spawn_lasting("disk watch", disk_watch.run(watchdog));
-        tasks.spawn_lasting("commit watch", commit_watch.run());
+        tasks.spawn_lasting("leader watch", leader_watch.run());
+        tasks.spawn_lasting("link watch", link_watch.run());
         tasks.spawn_lasting("member watch", member_watch.run());
         tasks.spawn_lasting("state check", state_check.run());
         tasks.spawn_lasting("bootstrap", bootstrap.run());

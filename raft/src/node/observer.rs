@@ -178,7 +178,9 @@ impl Observer {
         self.local.members.add_retired(retired.chain(removed.iter().copied()));
         for id in removed {
             self.peers.forget(id);
-            for key in [AlertKey::Peer(id), AlertKey::VersionOf(id)].iter().chain(&AlertKey::identity_of(id))
+            for key in [AlertKey::Peer(id), AlertKey::VersionOf(id), AlertKey::LinkTo(id)]
+                .iter()
+                .chain(&AlertKey::identity_of(id))
             {
                 self.local.alerts.clear(key);
             }

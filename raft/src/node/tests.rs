@@ -79,10 +79,14 @@ struct Follower {
 }
 
 async fn follower() -> Follower {
+    node_that_lists(1).await
+}
+
+async fn node_that_lists(member: NodeId) -> Follower {
     let log = Arc::new(MemoryLog::default());
     let options = Options {
         node_id: 2,
-        members: vec![Member { id: 1, address: "nowhere".into() }],
+        members: vec![Member { id: member, address: "nowhere:1".into() }],
         listen_address: None,
         timing: Timing { heartbeat_ms: 1000, election_min_ms: 20_000, election_max_ms: 40_000 },
         credentials: Arc::default(),
@@ -259,6 +263,18 @@ async fn append_of_a_newer_cluster_version_is_rejected() {
 }
 
 /// Skipping the entry would make the tables diverge, so the process exits and reports the version it needs.
+#[tokio::test(start_paused = true)]
+async fn idle_leader_notices_that_its_write_path_is_stuck() {
+    let Follower { node, .. } = node_that_lists(2).await;
+    node.leadership().wait_for(|state| state.leading).await.unwrap();
+    let blocked = node.inner.proposer.block().await;
+    sleep(Duration::from_secs(15)).await;
+    assert!(node.status().alerts.contains("stuck in this process"), "{}", node.status().alerts);
+    drop(blocked);
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(node.status().alerts, "");
+}
+
 #[tokio::test(start_paused = true)]
 async fn committed_entry_of_a_newer_cluster_version_is_fatal() {
     let Follower { node, rpc, .. } = follower_with_log().await;

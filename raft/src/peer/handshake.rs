@@ -47,6 +47,10 @@ pub(crate) enum ChannelKind {
 }
 
 impl ChannelKind {
+    /// Probes of the link. They need a channel that older builds accept, and on which their connections evict none
+    /// that is in use.
+    pub(crate) const PROBE: Self = Self::Message(u8::MAX);
+    /// The channels that stay open.
     pub(crate) const ALL: [Self; 8] = [
         Self::Control,
         Self::Append,

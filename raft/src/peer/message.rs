@@ -55,6 +55,10 @@ pub(crate) enum Request {
     HasLostFiles,
     /// Asks whether this leader's process has ended. An older build replies [`Reply::Unavailable`].
     IsLeaderGone(Vote),
+    /// Padding to send back. Sent only to nodes that advertise [`super::node_info::ANSWERS_PROBES`].
+    Probe(Bytes),
+    /// Asks for the node's [`Health`]. An older build replies [`Reply::Unavailable`].
+    Health,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,6 +108,19 @@ pub(crate) enum Reply {
     LeaderGone { last: Option<LogId> },
     /// To [`Request::IsLeaderGone`]: the node has no evidence of that.
     LeaderMayLive,
+    /// To [`Request::Probe`], with the node's wall clock.
+    Probed { padding: Bytes, unix_ms: u64 },
+    /// To [`Request::Health`].
+    Health(Health),
+}
+
+/// What a node knows to be wrong with its own links and disk.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Health {
+    /// The members that its probes do not reach.
+    pub(crate) failing_links: Vec<u64>,
+    /// Its disk hangs or is full, or it has lost files.
+    pub(crate) has_disk_trouble: bool,
 }
 
 /// Log entries to append.

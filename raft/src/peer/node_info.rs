@@ -11,6 +11,8 @@ pub(crate) const COUNTS_INCARNATIONS: u64 = 1;
 pub(crate) const ENCRYPTS: u64 = 2;
 /// Capability: the node decodes [`super::message::Reply::NotCaughtUp`].
 pub(crate) const TYPED_REFUSALS: u64 = 4;
+/// Capability: the node answers [`super::message::Request::Probe`] and [`super::message::Request::Health`].
+pub(crate) const ANSWERS_PROBES: u64 = 8;
 /// Bits 8 to 15 of [`NodeInfo::capabilities`] hold the highest supported cluster version. Zero means the
 /// first version, which covers builds that advertise none. The other bits are capability flags.
 const KNOWN_VERSION_SHIFT: u32 = 8;
@@ -44,7 +46,8 @@ impl NodeInfo {
             capabilities: capabilities(local.options.known_version)
                 | counts_incarnations(local)
                 | encrypts(local)
-                | TYPED_REFUSALS,
+                | TYPED_REFUSALS
+                | ANSWERS_PROBES,
             vote: log.vote,
             last: log.last,
             members_at: local.members.load().committed.at,

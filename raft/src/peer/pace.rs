@@ -42,10 +42,10 @@ impl Pace {
         self.lock().lost_append = Some(Instant::now());
     }
 
-    /// Whether entries were lost after `since`, and none were acknowledged afterward.
-    pub(crate) fn loses_appends(&self, since: Instant) -> bool {
+    /// Whether entries were lost within `recent`, and none were acknowledged afterward.
+    pub(crate) fn loses_appends(&self, recent: Duration) -> bool {
         let last = self.lock();
-        last.lost_append > last.acknowledged.max(Some(since))
+        last.lost_append > last.acknowledged && last.lost_append.is_some_and(|at| at.elapsed() < recent)
     }
 
     /// Whether a recent append took longer than an election timeout.

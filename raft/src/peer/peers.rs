@@ -146,9 +146,18 @@ impl Peers {
 
     /// Runs a handshake on a new connection, to find out whether the peer refuses this node.
     pub(crate) async fn shake_hands(&self, id: NodeId) {
-        let directory = self.dialer.local().members.load().contact(id).map(|contact| contact.directory_id);
         // The dialer reports a refusal.
-        let _ = self.dialer.connect(id, ChannelKind::Call, directory).await;
+        let _ = self.connect(id, ChannelKind::Call).await;
+    }
+
+    /// Opens a new connection for one probe.
+    pub(crate) async fn connect_for_probe(&self, id: NodeId) -> Result<Connection, String> {
+        self.connect(id, ChannelKind::PROBE).await
+    }
+
+    async fn connect(&self, id: NodeId, channel: ChannelKind) -> Result<Connection, String> {
+        let directory = self.dialer.local().members.load().contact(id).map(|contact| contact.directory_id);
+        self.dialer.connect(id, channel, directory).await
     }
 
     /// Whether any connection to a node is open.

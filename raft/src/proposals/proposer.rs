@@ -14,6 +14,7 @@ use crate::monitor::Monitor;
 use crate::peer::message::{Reply, Request};
 use crate::util::SlowLog;
 use std::sync::Arc;
+use std::time::Duration;
 use storage::command::Origin;
 use storage::deliberate_bug::Bug;
 use storage::{Change, Outcome, Position};
@@ -21,6 +22,9 @@ use storage::{ClusterVersion, Command};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 use tracing::Span;
+
+/// Longer than any caller waits for a probe.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 static PROPOSALS: SlowLog = SlowLog::new("proposal");
 /// Logs the latency of forwarded commands and of those that the leader originates.
@@ -136,6 +140,22 @@ impl Proposer {
         };
         span.in_scope(|| AT_LEADER.note(format_args!("{bytes} bytes"), &[admission, commit]));
         outcome
+    }
+
+    /// Sends a command along the leader's write path, and returns once the batcher has turned it down. It is for a
+    /// term that never comes, so it adds no entry.
+    pub(crate) async fn probe(&self) {
+        let change = Change::RaiseClusterVersion(Default::default());
+        let command = Command { origin: Origin::default(), change };
+        self.submit(command, Some(u64::MAX), Instant::now() + PROBE_TIMEOUT).await;
+    }
+
+    /// Holds up all small commands until the result is dropped.
+    #[cfg(test)]
+    pub(crate) async fn block(&self) -> impl Sized + use<> {
+        let permits = storage::limits::PROPOSED_BYTES_MAX / storage::limits::ALONE_BYTES;
+        let admit = |_| self.admission.admit(storage::limits::ALONE_BYTES, Instant::now() + PROBE_TIMEOUT);
+        futures_util::future::join_all((0..permits).map(admit)).await
     }
 
     /// Builds the forwarding request in a format that every member supports.

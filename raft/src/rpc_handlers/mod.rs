@@ -74,6 +74,9 @@ impl ConnectionHandler for PeerConnection {
                     Request::Message(message) => {
                         Reply::Message(rpc.messages.of(channel).handle(self.from.info.node_id, message).await)
                     }
+                    Request::Probe(padding) => {
+                        Reply::Probed { padding, unix_ms: rpc.raft.local.runtime.unix_ms() }
+                    }
                     _ => wrong_channel(),
                 },
             }

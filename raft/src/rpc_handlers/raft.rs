@@ -6,6 +6,7 @@ use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::conversions;
 use crate::consensus::raft::Raft;
 use crate::consensus::types::{Types, raft_log_id, raft_vote};
+use crate::health::reports;
 use crate::local::LocalNode;
 use crate::membership::succession::Succession;
 use crate::monitor::Monitor;
@@ -45,6 +46,7 @@ impl RaftRpc {
             }
             Request::HasLostFiles => Reply::HasLostFiles(self.local.disk.has_lost_files()),
             Request::IsLeaderGone(leader) => self.succession.testify(leader).await,
+            Request::Health => Reply::Health(reports::own(&self.local)),
             Request::Term => Reply::Term(self.local.stored_term()),
             _ => wrong_channel(),
         }

@@ -53,7 +53,8 @@ async fn nodes_that_have_met_work_without_dns_and_pace_their_queries() {
         assert!(failed.elapsed() < Duration::from_secs(3), "the election waited for DNS");
         sleep(Duration::from_secs(10)).await;
         let queries = cluster.partitions.dns.lock().unwrap().queries;
-        assert!(queries <= 2 * failed.elapsed().as_secs(), "{queries}");
+        // Both survivors keep dialing the dead node, and now and then each other.
+        assert!(queries <= 3 * failed.elapsed().as_secs(), "{queries}");
         cluster.start(leader).await;
         cluster.leader().await;
         all_propose(&cluster).await;

@@ -14,6 +14,7 @@ mod divergence;
 mod dns;
 mod leaderless;
 mod limits;
+mod links;
 mod lost_messages;
 mod member_addresses;
 mod members;

@@ -13,11 +13,12 @@ async fn stall(cluster: &Cluster, leader: NodeId) {
         .await;
 }
 
+/// The probes are small enough to pass.
 #[tokio::test(start_paused = true)]
-async fn leader_whose_link_drops_large_packets_gives_way() {
+async fn leader_whose_link_drops_large_entries_gives_way() {
     let cluster = Cluster::started(3, |_| ()).await;
     let (leader, deadline) = (cluster.leader().await, in_secs(30));
-    *cluster.partitions.small_mtu.lock().unwrap() = Some(leader);
+    *cluster.partitions.small_mtu.lock().unwrap() = Some((leader, 20_000));
     stall(&cluster, leader).await;
     let other = cluster.node(cluster.follower_of(leader));
     while other.leadership().borrow().leader.is_none_or(|now| now == leader) {
@@ -41,7 +42,7 @@ async fn leader_stays_if_no_other_could_commit() {
             cluster.disks.iter().for_each(|disk| disk.log.hang(true));
         } else {
             cluster.kill(cluster.follower_of(leader));
-            *cluster.partitions.small_mtu.lock().unwrap() = Some(leader);
+            *cluster.partitions.small_mtu.lock().unwrap() = Some((leader, 1_400));
         }
         stall(&cluster, leader).await;
         for _ in 0..10 {

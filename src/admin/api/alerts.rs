@@ -46,6 +46,9 @@ pub struct AcknowledgeRequest {
 impl AlertView {
     /// The key of the alert raised when no reachable node has a leader.
     pub(crate) const NO_QUORUM: &str = "no-quorum";
+    /// The start of the key for a leader that commits nothing.
+    #[cfg(feature = "cli")]
+    pub(crate) const COMMITS_STALLED: &str = "commits-stalled";
 
     pub(crate) fn new(key: impl Into<String>, text: String) -> Self {
         Self { key: key.into(), text, acknowledged_for_seconds: None }

@@ -2,6 +2,7 @@
 //! them.
 
 use super::alerts::AlertView;
+use super::tolerance::{failure_tolerance, take_badly_linked};
 use crate::node::acknowledgments::cluster_key;
 use crate::node::alert_key::{ClusterKey, STATE_MISMATCH};
 use crate::node::status::MemberView;
@@ -33,12 +34,9 @@ impl ClusterView {
         for alert in &mut alerts {
             alert.acknowledged_for_seconds = acknowledgment(&nodes, alert);
         }
-        let voters = || nodes.iter().filter(|node| node.voter);
-        // A drained voter still votes.
-        let following = voters().filter(|node| node.why_not_following().is_none()).count();
         Self {
             healthy: alerts.iter().all(|alert| alert.acknowledged_for_seconds.is_some()),
-            failure_tolerance: following.saturating_sub(voters().count() / 2 + 1),
+            failure_tolerance: failure_tolerance(&nodes),
             alerts,
             nodes,
         }
@@ -53,13 +51,17 @@ impl ClusterView {
             let drained = node.status.as_ref().filter(|status| status.drained).map(|_| "drained");
             Some(format!("node {} is {}", node.id, drained.or(node.why_not_following())?))
         };
-        let unavailable: Vec<_> = others().filter_map(unavailable).collect();
+        let mut available: Vec<_> = others().filter(|node| unavailable(node).is_none()).collect();
+        let badly_linked = take_badly_linked(&mut available).into_iter();
+        let badly_linked =
+            badly_linked.map(|node| format!("a link between node {} and another voter fails", node.id));
+        let unavailable: Vec<_> = others().filter_map(unavailable).chain(badly_linked).collect();
         let cause = if unavailable.is_empty() {
             "there are too few voters".to_owned()
         } else {
             unavailable.join(", ")
         };
-        (others().count() - unavailable.len() <= voters().count() / 2).then(|| {
+        (available.len() <= voters().count() / 2).then(|| {
             format!("stopping node {id} would lose the majority and block all writes, because {cause}")
         })
     }
@@ -88,11 +90,6 @@ pub struct NodeView {
 }
 
 impl NodeView {
-    fn why_not_following(&self) -> Option<&'static str> {
-        let Some(status) = &self.status else { return Some("unreachable") };
-        (status.leader.is_none() || status.behind).then_some("not following the leader")
-    }
-
     /// Returns the node that reported `status` and all members it knows, sorted by id. The others have no
     /// status yet.
     pub(crate) fn all_known_to(status: StatusView) -> Vec<Self> {
@@ -155,13 +152,23 @@ fn find_alerts(nodes: &[NodeView]) -> Vec<AlertView> {
     alerts.extend(nodes.iter().filter_map(|node| health_alert(node, has_leader)));
     // The nodes' own alerts about lost contact would only repeat the ones above.
     let is_explained = !alerts.is_empty();
+    let is_down = |id: u64| nodes.iter().all(|node| node.id != id || node.status.is_none());
     for status in statuses() {
         let id = status.node_id;
         let said = |key, text: &str| AlertView::new(key, format!("node {id} reports: {text}"));
         for alert in &status.alerts {
             let key = AlertKey::decode(&alert.key);
-            if !(is_explained && matches!(key, AlertKey::NoLeader | AlertKey::Unreached)) {
-                alerts.push(said(ClusterKey::of_node_alert(&key, id).to_string(), &alert.text));
+            let said = said(ClusterKey::of_node_alert(&key, id).to_string(), &alert.text);
+            match key {
+                AlertKey::NoLeader | AlertKey::Unreached if is_explained => {}
+                AlertKey::LinkTo(to) if is_down(to) => {}
+                // All links to one node share a key, and the text names each.
+                AlertKey::LinkTo(_)
+                    if let Some(first) = alerts.iter_mut().find(|first| first.key == said.key) =>
+                {
+                    first.text = format!("{}; {}", first.text, said.text);
+                }
+                _ => alerts.push(said),
             }
         }
         // Builds that support only cluster version 1 report a single message without keys.
@@ -306,6 +313,28 @@ mod tests {
         assert_eq!(one(|s| (s.ready, s.behind) = (false, true)), ("not-ready-3".into(), 1));
         assert_eq!(one(|s| (s.leader, s.stale) = (None, true)), ("stale-3".into(), 1));
         assert_eq!(one(|s| (s.ready, s.drained) = (false, true)), ("drained-3".into(), 2));
+    }
+
+    #[test]
+    fn failing_links_and_stalled_writes_lower_tolerance() {
+        let links = |links: &[(u64, u64)]| {
+            of(|s| {
+                let from = s.node_id;
+                links
+                    .iter()
+                    .filter(|link| link.0 == from)
+                    .for_each(|(_, to)| raise(s, &format!("link to node {to}")));
+            })
+        };
+        assert_eq!(links(&[(2, 3)]), ("link-to-node-3".into(), 1));
+        assert_eq!(links(&[(1, 3), (2, 3), (3, 4), (5, 3)]), ("link-to-node-3 link-to-node-4".into(), 1));
+        assert_eq!(links(&[(2, 3), (4, 5)]).1, 0);
+        assert_eq!(links(&[(2, 9)]), (String::new(), 2), "node 9 was removed");
+        assert_eq!(of(|s| raise(s, "disk")).1, 0);
+        assert_eq!(
+            of(|s| s.leader.filter(|id| *id == s.node_id).map_or((), |_| raise(s, "commits stalled"))).1,
+            0
+        );
     }
 
     #[test]

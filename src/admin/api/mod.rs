@@ -5,6 +5,7 @@ mod brokers;
 mod cluster;
 mod controller;
 mod members;
+mod tolerance;
 mod users;
 
 pub use crate::node::status::{CountsView, MemberView, NodeAlert, Readiness, StatusView};

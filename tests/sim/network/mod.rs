@@ -12,6 +12,7 @@ mod port;
 mod stream;
 mod wire;
 
+pub(crate) use paths::Filter;
 pub(crate) use peers::{SimPeers, USER_TIMEOUT as PEER_USER_TIMEOUT, client_address, node_at, peer_address};
 pub(crate) use port::SimPort;
 pub(crate) use stream::SimStream;
@@ -281,7 +282,10 @@ impl Inner {
         if self.paths.rejecting.contains(&(from, to)) {
             return Attempt::Refused;
         }
-        if !self.paths.can_deliver(from, to) || !self.paths.can_deliver(to, from) {
+        if self.paths.filters.get(&(from, to)) == Some(&Filter::DropsAll)
+            || !self.paths.can_deliver(from, to)
+            || !self.paths.can_deliver(to, from)
+        {
             return Attempt::Lost;
         }
         let Some(listener) = self.listeners.get_mut(address) else { return Attempt::Refused };

@@ -8,12 +8,27 @@ use std::time::Duration;
 /// Data that a partition held back arrives within this time after it heals.
 const RECOVERY_TIME: Duration = Duration::from_secs(2);
 
+/// A fault of one direction of calls, which leaves the other host's own connections alone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Filter {
+    DropsAll,
+    DropsLargePackets,
+}
+
+impl Filter {
+    pub(super) fn drops(self, bytes: usize) -> bool {
+        self == Self::DropsAll || bytes > 1_400
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Paths {
     /// Links that are down, as (from, to).
     cuts: BTreeSet<(HostId, HostId)>,
     /// Links that are down and say so.
     pub(super) rejecting: BTreeSet<(HostId, HostId)>,
+    /// Filters on the connections that the first host opens to the second.
+    pub(super) filters: BTreeMap<(HostId, HostId), Filter>,
     powered_off: BTreeSet<HostId>,
     /// Hosts that are running but disconnected from everything.
     unplugged: BTreeSet<HostId>,
@@ -76,8 +91,14 @@ impl Network {
         }
     }
 
+    /// Filters the connections that `from` opens to `to`, until [`Self::heal`].
+    pub(crate) fn filter(&self, from: HostId, to: HostId, filter: Filter) {
+        self.lock().paths.filters.insert((from, to), filter);
+    }
+
     pub(crate) fn heal(&self) {
         let mut inner = self.lock();
+        inner.paths.filters.clear();
         inner.paths.cuts.clear();
         inner.paths.rejecting.clear();
         inner.paths.unplugged.clear();
@@ -93,7 +114,9 @@ impl Network {
     /// Whether both directions work.
     pub(crate) fn linked(&self, a: HostId, b: HostId) -> bool {
         let inner = self.lock();
-        inner.paths.can_deliver(a, b) && inner.paths.can_deliver(b, a)
+        [(a, b), (b, a)]
+            .iter()
+            .all(|link| inner.paths.can_deliver(link.0, link.1) && !inner.paths.filters.contains_key(link))
     }
 
     /// Whether at least one direction works.

@@ -62,7 +62,12 @@ impl SimStream {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         };
         let deliverable = inner.paths.can_deliver(from, to);
+        let filter =
+            inner.paths.filters.get(&if self.end == ACCEPTED { (to, from) } else { (from, to) }).copied();
         let Some(wire) = inner.wires.get_mut(&self.wire) else { return Poll::Pending };
+        if filter.is_some_and(|filter| filter.drops(bytes.len())) {
+            wire.jam(self.end, now);
+        }
         if wire.is_broken(self.end, now) {
             if self.end == ACCEPTED {
                 inner.record_disconnect(self.wire, now);

@@ -36,6 +36,8 @@ struct Flow {
     /// Data sent during a partition, to be retransmitted when it heals.
     held: Vec<Bytes>,
     bytes: usize,
+    /// A packet never arrives, and so nothing behind it does.
+    is_jammed: bool,
     last: Moment,
     reader: Option<Waker>,
     writer: Option<Waker>,
@@ -110,6 +112,16 @@ impl Wire {
         self.ends[end].broken.is_some_and(|at| at <= now)
     }
 
+    /// Drops all that `end` writes from now on. Each end breaks after its user timeout.
+    pub(super) fn jam(&mut self, end: EndIndex, now: Moment) {
+        self.flows[end].is_jammed = true;
+        for end in 0..2 {
+            if let Some(user_timeout) = self.ends[end].user_timeout {
+                self.break_end(end, now + user_timeout);
+            }
+        }
+    }
+
     /// `conditions` holds the maximum latency in milliseconds and the packet loss per 1,000.
     pub(super) fn send(
         &mut self,
@@ -119,6 +131,9 @@ impl Wire {
         conditions: (u64, u64),
         deliverable: bool,
     ) {
+        if self.flows[end].is_jammed {
+            return;
+        }
         if self.ends[1 - end].closed && deliverable {
             // The other host responds with a reset.
             let at = now + 2 * STEP;
@@ -183,7 +198,7 @@ impl Wire {
 
     /// Closes one end. Unless `deliverable` is set, the other end only finds out when the link is restored.
     pub(super) fn close(&mut self, end: EndIndex, now: Moment, deliverable: bool) {
-        if std::mem::replace(&mut self.ends[end].closed, true) || !deliverable {
+        if std::mem::replace(&mut self.ends[end].closed, true) || !deliverable || self.flows[end].is_jammed {
             return;
         }
         let after = self.dice.ms(STEP_MS, 8);

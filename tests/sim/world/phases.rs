@@ -68,6 +68,10 @@ impl World {
             self.kill_leader_after_false_alarms(&mut dice)?;
             self.await_progress("after an early election", limit)?;
         }
+        if dice.chance(15) && can_spare_one && !self.has_hanging_broker {
+            self.filter_calls_to_the_leader(&mut dice)?;
+            self.await_progress("after a leader gave way", limit)?;
+        }
         if self.has_hanging_broker {
             self.kill_leaders_while_broker_hangs(limit)?;
         }

@@ -22,8 +22,18 @@ pub struct Partitions {
     ports: Mutex<BTreeMap<String, Port>>,
     names: Mutex<BTreeMap<String, Vec<String>>>,
     pub dns: Mutex<Dns>,
-    /// The node whose link drops large packets.
-    pub small_mtu: Mutex<Option<NodeId>>,
+    /// The node whose links drop writes above this size.
+    pub small_mtu: Mutex<Option<(NodeId, usize)>>,
+    /// The filters on connections that the first node opens to the second.
+    pub filters: Mutex<BTreeMap<(NodeId, NodeId), Filter>>,
+}
+
+/// What a firewall does to connections in one direction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Filter {
+    DropsAll,
+    RejectsNew,
+    DropsLarge,
 }
 
 /// How the names of [`Partitions::name`] resolve.
@@ -95,6 +105,10 @@ impl Partitions {
         losing.sent == 1
     }
 
+    fn filter(&self, from: NodeId, to: Option<NodeId>) -> Option<Filter> {
+        self.filters.lock().unwrap().get(&(from, to?)).copied()
+    }
+
     fn is_deaf(&self, id: NodeId) -> bool {
         self.deaf.lock().unwrap().contains(&id)
     }
@@ -161,6 +175,11 @@ impl PeerNetwork for FaultyNetwork {
             let other = self.partitions.ports.lock().unwrap().get(address).map(|port| port.id);
             if self.partitions.is_isolated(self.id, other) {
                 return Err(io::ErrorKind::HostUnreachable.into());
+            }
+            match self.partitions.filter(self.id, other) {
+                Some(Filter::DropsAll) => return std::future::pending().await,
+                Some(Filter::RejectsNew) => return Err(io::ErrorKind::ConnectionRefused.into()),
+                Some(Filter::DropsLarge) | None => {}
             }
             let stream = self.partitions.connect(address, self.unplugged.clone())?;
             Ok(Box::new(FaultyStream::new(self, other, stream)) as BoxedStream)
@@ -237,7 +256,13 @@ impl AsyncWrite for FaultyStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         self.check()?;
         let small_mtu = *self.partitions.small_mtu.lock().unwrap();
-        self.is_jammed |= buf.len() > 1_400 && small_mtu.is_some_and(|id| id == self.a || Some(id) == self.b);
+        self.is_jammed |=
+            small_mtu.is_some_and(|(id, mtu)| buf.len() > mtu && (id == self.a || Some(id) == self.b));
+        self.is_jammed |= match self.partitions.filter(self.a, self.b) {
+            Some(Filter::DropsAll) => true,
+            Some(Filter::DropsLarge) => buf.len() > 9_000,
+            Some(Filter::RejectsNew) | None => false,
+        };
         if self.is_jammed {
             return Poll::Ready(Ok(buf.len()));
         }

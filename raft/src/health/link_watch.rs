@@ -1,0 +1,118 @@
+//! Probes this node's links to all other members.
+//!
+//! Heartbeats prove little: they are small, use connections that are already open, and go only from the leader to
+//! the followers. A write through a follower, or the next election, needs more. So each node regularly sends each
+//! member a large message on a new connection.
+
+use crate::api::{AlertKey, NodeId};
+use crate::local::LocalNode;
+use crate::peer::connection::Limit;
+use crate::peer::message::{Reply, Request};
+use crate::peer::node_info::ANSWERS_PROBES;
+use crate::peer::peers::Peers;
+use bytes::Bytes;
+use futures_util::future::join_all;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
+
+/// Each probe costs a TLS handshake, and a leader that cannot be reached must give way within 30 s.
+const PROBE_INTERVAL: Duration = Duration::from_secs(8);
+/// Replaces [`PROBE_INTERVAL`] after a failure.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// A probe fails if its connection is idle for this long.
+const IDLE_MAX: Duration = Duration::from_secs(3);
+/// A link is failing after this many failures in a row that span [`FAILING_FOR`]. The count leaves out a pause of
+/// this process, and the time a restart of the peer.
+const FAILURES_MIN: u32 = 3;
+const FAILING_FOR: Duration = Duration::from_secs(6);
+/// More than a jumbo frame.
+static PADDING: [u8; 10 << 10] = [0; _];
+
+/// Raises an alert for each member that this node cannot reach.
+pub(crate) struct LinkWatch {
+    pub(crate) local: Arc<LocalNode>,
+    pub(crate) peers: Arc<Peers>,
+}
+
+/// The link from this node to one member.
+struct Link {
+    due: Instant,
+    /// The number of failures in a row, and when the first of those probes began.
+    failures: Option<(u32, Instant)>,
+}
+
+impl LinkWatch {
+    /// Runs until the node stops.
+    pub(crate) async fn run(self) {
+        self.local.lifecycle.stop.run_until_cancelled(self.watch()).await;
+    }
+
+    async fn watch(&self) {
+        let mut links = BTreeMap::<NodeId, Link>::new();
+        loop {
+            let due = links.values().map(|link| link.due).min();
+            sleep_until(due.unwrap_or_else(|| Instant::now() + PROBE_INTERVAL)).await;
+            let (others, now) = (self.others(), Instant::now());
+            for (id, _) in links.extract_if(.., |id, _| !others.contains(id)) {
+                self.local.alerts.clear(&AlertKey::LinkTo(id));
+            }
+            for id in others {
+                links.entry(id).or_insert(Link { due: now, failures: None });
+            }
+            let due = links.iter_mut().filter(|(_, link)| link.due <= now);
+            join_all(due.map(|(id, link)| self.check(*id, link))).await;
+        }
+    }
+
+    fn others(&self) -> BTreeSet<NodeId> {
+        let mut ids = self.local.members.load().ids();
+        if ids.remove(&self.local.id()) && !self.local.members.is_removed() { ids } else { BTreeSet::new() }
+    }
+
+    async fn check(&self, id: NodeId, link: &mut Link) {
+        let (me, key, begun) = (self.local.id(), AlertKey::LinkTo(id), Instant::now());
+        let result = self.probe(id).await;
+        let is_raised = self.local.alerts.is_raised(&key);
+        match result {
+            Ok(()) => {
+                *link = Link { due: begun + PROBE_INTERVAL, failures: None };
+                if is_raised {
+                    self.local.alerts.clear(&key);
+                    tracing::info!("the link from node {me} to node {id} works again");
+                }
+            }
+            Err(why) => {
+                let (count, since) =
+                    link.failures.map_or((1, begun), |(count, since)| (count.saturating_add(1), since));
+                *link = Link { due: Instant::now() + RETRY_DELAY, failures: Some((count, since)) };
+                if !is_raised && count >= FAILURES_MIN && since.elapsed() >= FAILING_FOR {
+                    self.local
+                        .alerts
+                        .raise(key, format!("the link from node {me} to node {id} fails: {why}"));
+                }
+            }
+        }
+    }
+
+    /// The error says what failed, and what to check.
+    async fn probe(&self, id: NodeId) -> Result<(), String> {
+        let connection = self.peers.connect_for_probe(id).await.map_err(|why| {
+            format!("no new connection opens ({why}). Check that node {id} runs, and the firewalls on the way to its peer port")
+        })?;
+        if connection.info.capabilities & ANSWERS_PROBES == 0 {
+            return Ok(());
+        }
+        let request = Request::Probe(Bytes::from_static(&PADDING));
+        let call =
+            async { connection.send(&request, Limit::Progress(IDLE_MAX)).await?.reply(IDLE_MAX).await };
+        match call.await {
+            Ok(Reply::Probed { .. }) => Ok(()),
+            Ok(_) => Err(format!("node {id} sent an unexpected reply. Check its log")),
+            Err(why) => Err(format!(
+                "a connection opens, but a large message gets lost ({why}). Check the MTU along the link"
+            )),
+        }
+    }
+}

@@ -1,6 +1,7 @@
-//! Reacts to a hung or full disk, and to lost files: the node refuses commands, transfers leadership and, as a
-//! last resort, exits.
+//! Reacts to a hung or full disk, and to lost files: the node refuses commands, transfers leadership and, if the
+//! others can do without it, exits.
 
+use super::reports;
 use crate::api::{AlertKey, NodeId};
 use crate::consensus::raft::{Raft, committed, matched};
 use crate::local::LocalNode;
@@ -33,6 +34,8 @@ const SILENT_TIMEOUTS: u32 = 3;
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay between attempts to transfer leadership while the disk is nearly full.
 const TRANSFER_RETRY_DELAY: Duration = Duration::from_secs(10);
+/// Disks that stalled together recover within this time of each other.
+const LEFT_BEHIND_MIN: Duration = Duration::from_secs(5);
 /// A cleanup job may have hit all nodes, and each has noticed within this time.
 const LOSS_NOTICED_WITHIN: Duration = Duration::from_secs(3);
 
@@ -58,6 +61,8 @@ pub(crate) struct DiskWatch {
     /// Whether heartbeats are disabled.
     silent: bool,
     low_since: Option<Instant>,
+    /// Since when a majority has had working disks, while this one is dead.
+    left_behind_at: Option<Instant>,
     log_failed_at: Option<Instant>,
 }
 
@@ -80,6 +85,7 @@ impl DiskWatch {
             hung_since: None,
             silent: false,
             low_since: None,
+            left_behind_at: None,
             log_failed_at: None,
         }
     }
@@ -93,7 +99,7 @@ impl DiskWatch {
                 return;
             }
             let level = *levels.borrow_and_update();
-            if level == WriteLevel::Dead {
+            if self.should_exit(level).await {
                 self.local.lifecycle.supervisor.fail("the disk has stopped responding".into());
                 return;
             }
@@ -109,6 +115,25 @@ impl DiskWatch {
                 () = self.local.lifecycle.stop.cancelled() => return,
             }
         }
+    }
+
+    /// Returns whether the disk is dead while a majority has working ones. If their storage is shared, all nodes
+    /// would otherwise leave at once, although lookups need no disk.
+    async fn should_exit(&mut self, level: WriteLevel) -> bool {
+        if level != WriteLevel::Dead || !self.majority_can_write().await {
+            self.left_behind_at = None;
+            return false;
+        }
+        self.left_behind_at.get_or_insert_with(Instant::now).elapsed() >= LEFT_BEHIND_MIN
+    }
+
+    async fn majority_can_write(&self) -> bool {
+        let reports = reports::of_others(&self.local, &self.peers).await;
+        self.local
+            .members
+            .load()
+            .effective
+            .is_majority(|id| reports.get(&id).is_some_and(|report| !report.has_disk_trouble))
     }
 
     /// Returns the error of a log that failed while no write was waiting, so openraft has not seen it. A node with

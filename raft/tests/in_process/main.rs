@@ -19,6 +19,7 @@ mod lost_messages;
 mod member_addresses;
 mod members;
 mod real_disk;
+mod shared_disks;
 mod shutdown;
 mod single;
 mod slow_disks;

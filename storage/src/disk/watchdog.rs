@@ -16,7 +16,7 @@ pub enum WriteLevel {
     Ok,
     /// A write has been pending for several election timeouts.
     Slow,
-    /// A write has been pending for so long that only a restart can help. This level is final.
+    /// A write has been pending for so long that the disk has probably failed.
     Dead,
 }
 
@@ -79,9 +79,9 @@ impl WriteGauge {
     pub fn tick(&mut self, now: Duration, oldest_wait: Option<Duration>) -> WriteLevel {
         self.note_pause(now);
         let wait = self.without_pauses(now, oldest_wait.unwrap_or_default());
-        if self.level == WriteLevel::Dead || wait > self.limits.dead {
+        if wait > self.limits.dead {
             self.level = WriteLevel::Dead;
-        } else if wait > self.limits.slow {
+        } else if wait > self.limits.slow || self.level == WriteLevel::Dead {
             self.level = WriteLevel::Slow;
             self.short_since = None;
         } else if self.level == WriteLevel::Slow {
@@ -228,12 +228,13 @@ mod tests {
     }
 
     #[test]
-    fn hung_write_becomes_slow_then_permanently_dead() {
+    fn hung_write_becomes_slow_then_dead_until_it_ends() {
         let mut gauge = WriteGauge::new(limits(), ms(INTERVAL_MS));
         assert_eq!(hang(&mut gauge, 0, 1_500, 0), WriteLevel::Ok);
         assert_eq!(hang(&mut gauge, 1_600, 30_000, 0), WriteLevel::Slow);
         assert_eq!(hang(&mut gauge, 30_100, 30_100, 0), WriteLevel::Dead);
-        assert_eq!(idle(&mut gauge, 30_200, 90_000), WriteLevel::Dead);
+        assert_eq!(idle(&mut gauge, 30_200, 30_200), WriteLevel::Slow);
+        assert_eq!(idle(&mut gauge, 30_300, 32_000), WriteLevel::Ok);
     }
 
     #[test]

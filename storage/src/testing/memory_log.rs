@@ -26,6 +26,7 @@ struct Inner {
     /// The runtime whose clock measures the stall. Kept because that clock may be paused and the watchdog
     /// polls from another thread.
     clock: Option<Handle>,
+    stall_age: Duration,
     reads_fail: bool,
     has_failed: bool,
 }
@@ -43,6 +44,11 @@ impl MemoryLog {
                 done(Ok(()));
             }
         }
+    }
+
+    /// Makes the current stall count as this much older, so that a test need not wait for the watchdog's thread.
+    pub fn age_stall(&self, by: Duration) {
+        self.inner.lock().stall_age += by;
     }
 
     /// Makes all subsequent reads fail.
@@ -143,7 +149,7 @@ impl Log for MemoryLog {
         let inner = self.inner.lock();
         let (since, waiting) = inner.waiting.as_ref()?;
         let _clock = inner.clock.as_ref().map(Handle::enter);
-        (!waiting.is_empty()).then(|| since.elapsed())
+        (!waiting.is_empty()).then(|| since.elapsed() + inner.stall_age)
     }
 
     fn failure(&self) -> Option<io::Error> {

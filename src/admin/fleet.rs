@@ -14,7 +14,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::RouteInfo;
 use storage::command::Name;
-use storage::runtime::{Runtime, SystemRuntime};
 use tokio::time::Instant;
 
 /// Timeout for asking the leader about the brokers. It leaves time to respond within a command's timeout.
@@ -74,12 +73,12 @@ pub(super) async fn show(
 ) -> Result<Json<FleetView>, ApiError> {
     let seen = observe(&running).await;
     let table = freshness.table(&running).await?;
-    let view = raft::background(move || fleet(&table, &seen, &query)).await;
+    let view = raft::background(move || fleet(&running, &table, &seen, &query)).await;
     view.map(Json).map_err(|error| ApiError::refused(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
 }
 
-fn fleet(table: &RouteInfo, seen: &Observations, query: &FleetQuery) -> FleetView {
-    let mut groups = groups(table, seen);
+fn fleet(running: &RunningNode, table: &RouteInfo, seen: &Observations, query: &FleetQuery) -> FleetView {
+    let mut groups = groups(running, table, seen);
     let unwritable_topics = health::unwritable_topics(table);
     let healthy = unwritable_topics.count == 0 && groups.iter().all(|group| group.marks.is_empty());
     let broker_names = groups.len();
@@ -105,7 +104,8 @@ pub(super) async fn brokers(
 ) -> Result<Json<Vec<MarkedBroker>>, ApiError> {
     let seen = observe(&running).await;
     let table = freshness.table(&running).await?;
-    let groups: BTreeMap<_, _> = groups(&table, &seen).into_iter().map(|g| (g.broker.clone(), g)).collect();
+    let groups: BTreeMap<_, _> =
+        groups(&running, &table, &seen).into_iter().map(|g| (g.broker.clone(), g)).collect();
     let marked = |process: BrokerView| {
         let marks = groups.get(&*process.broker).map(|group| marks_of(group, &process.address));
         MarkedBroker { process, marks: marks.unwrap_or_default() }
@@ -137,6 +137,6 @@ pub(super) async fn observe(running: &RunningNode) -> Observations {
     Observations::collect(&running.liveness, Instant::now() + LEADER_TIMEOUT).await
 }
 
-pub(super) fn groups(table: &RouteInfo, seen: &Observations) -> Vec<GroupHealth> {
-    health::groups(table, seen, SystemRuntime.unix_ms())
+pub(super) fn groups(running: &RunningNode, table: &RouteInfo, seen: &Observations) -> Vec<GroupHealth> {
+    health::groups(table, seen, running.runtime.unix_ms())
 }

@@ -69,7 +69,7 @@ impl Collector for NodeMetrics {
         versions(&mut out, &status)?;
         self.disk.write(&mut out)?;
         tables(&mut out, running, self.state_bytes_max)?;
-        fleet::write(&mut out, &running.node.table())?;
+        fleet::write(&mut out, running)?;
         backups(&mut out, &running.node.table())?;
         port(&mut out, running)?;
         responses(&mut out, &running.server.counters().responses)?;
@@ -311,7 +311,7 @@ fn security(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::Result {
         "credential_problems",
         "Credentials of this node that expire soon or failed to reload",
         None,
-        running.credentials.alerts(running.runtime.unix_ms()).count() as u64,
+        running.credentials.alerts().count() as u64,
     )?;
     let ends = running.credentials.certificate_ends();
     out.gauges(

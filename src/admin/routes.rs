@@ -155,8 +155,9 @@ async fn history(State(running): State<RunningNode>, Query(query): Query<History
     let view = match (query.about, query.setting, query.user, query.view, query.section, kv) {
         (Some(about), None, None, None, None, None) => {
             let seen = fleet::observe(&running).await;
-            let collect =
-                move || Json(MarkedHistory::new(&table, &about, limit, fleet::groups(&table, &seen)));
+            let collect = move || {
+                Json(MarkedHistory::new(&table, &about, limit, fleet::groups(&running, &table, &seen)))
+            };
             return raft::background(collect)
                 .await
                 .map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)

@@ -80,7 +80,6 @@ impl Liveness {
             tracker: Mutex::new(Tracker::new(&options, runtime.random_u64(), Instant::now())),
             node: ArcSwapOption::empty(),
             node_id: options.node_id,
-            runtime,
             wake: Notify::new(),
             replica_disconnected: Notify::new(),
             stop: CancellationToken::new(),
@@ -287,7 +286,6 @@ struct Driver {
     /// Cleared on stop to break the reference cycle: the node holds this driver as a message handler.
     node: ArcSwapOption<Node>,
     node_id: NodeId,
-    runtime: Arc<dyn Runtime>,
     wake: Notify,
     replica_disconnected: Notify,
     stop: CancellationToken,
@@ -415,7 +413,7 @@ impl Driver {
     /// Proposes a change that this node decided as the leader of `term`.
     async fn propose(&self, node: &Node, term: u64, change: Change) {
         let removes = matches!(change, Change::RemoveBrokers(_));
-        let origin = Origin { node: self.node_id, peer: "".into(), unix_ms: self.runtime.unix_ms() };
+        let origin = Origin { node: self.node_id, peer: "".into(), unix_ms: node.runtime().unix_ms() };
         let outcome =
             node.propose_in_term(term, Command { origin, change }, Instant::now() + PROPOSE_TIMEOUT);
         let outcome = outcome.await.inspect_err(|error| {

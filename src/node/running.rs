@@ -89,7 +89,7 @@ impl RunningNode {
     /// Returns all alerts of this node.
     pub(crate) fn alerts(&self) -> Vec<Alert> {
         let mut alerts = self.node.alerts();
-        alerts.extend(self.credentials.alerts(self.runtime.unix_ms()));
+        alerts.extend(self.credentials.alerts());
         alerts.extend(guard_alert(self.liveness.totals().guard));
         alerts.extend(self.service.adoption().alert().map(|text| Alert::new(&AlertKey::Adoption, text)));
         if self.node.is_current() {

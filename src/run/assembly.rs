@@ -86,7 +86,7 @@ pub(crate) async fn assemble(
     let parts = raft::Parts {
         log,
         snapshots: Arc::clone(&snapshots),
-        runtime: Arc::clone(&runtime),
+        runtime,
         network,
         directory_id,
         directory,
@@ -95,6 +95,7 @@ pub(crate) async fn assemble(
     let opening = raft::Node::open(raft_options(config, &machine.credentials, peer_address), parts);
     let node = machine.consensus.run(opening).await??;
     liveness.start(node.clone());
+    let runtime = node.runtime();
 
     let service = Arc::new(Service::new(
         node.clone(),

@@ -4,6 +4,7 @@ mod adoption;
 pub(crate) mod assembly;
 pub(crate) mod background;
 pub(crate) mod consensus_runtime;
+mod host_limits;
 mod launch;
 mod pod;
 mod publication;
@@ -154,6 +155,7 @@ async fn start(host: Host, mut config: NodeConfig, listeners: Listeners) -> Resu
     let assembled = assemble(&config, parts, machine).await?;
     let running = &assembled.running;
     let mut tasks = BackgroundTasks::new(&running.node);
+    tasks.spawn("host limits", host_limits::watch(running.clone(), config.data.clone()));
     tasks.spawn("disk space", watches.space);
     tasks.spawn_finite("data files", watches.files);
     tasks.spawn_finite(

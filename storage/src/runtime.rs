@@ -4,7 +4,7 @@
 
 /// Wall clock and randomness.
 pub trait Runtime: Send + Sync + 'static {
-    /// Returns milliseconds since the Unix epoch. For display only, never for decisions.
+    /// Returns milliseconds since the Unix epoch. It may jump, so never use it for timeouts or safety.
     fn unix_ms(&self) -> u64;
     /// Returns a random number for ids, jitter, seeds and salts.
     fn random_u64(&self) -> u64;

@@ -1,9 +1,11 @@
-//! A running node that cannot get a thread or a descriptor for a while.
+//! A running node that cannot get a thread, a descriptor, a connection or an inode for a while.
 
 use crate::client::{Client, registration, request};
+use crate::operator::{alerted, healthy, until_prints};
 use crate::process::{Node, command_for, status, until};
 use raft_namesrv::wire::codes::request as code;
 use std::fs::{self, File};
+use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -59,6 +61,7 @@ fn writes_go_on_at_the_thread_limit() {
     let register = registration("b", "0", "10.0.0.1:10911", &topics);
     until("the broker is registered", || client.call(&register).unwrap().code == 0);
     assert_eq!(threads_named(&node, "consensus"), 1, "the limit had no effect");
+    alerted(&node, &["thread-limit-1"]);
     limit(&node, "nproc", hard_limit(rustix::process::Resource::Nproc));
     until("the node has no alert", || status(&node)["alert"] == "");
     assert_eq!(node.terminate(), 0);
@@ -81,7 +84,29 @@ fn log_waits_for_a_descriptor() {
         }
     }
     node.logged_until("not completing writes");
+    node.logged_until("cannot open files");
     limit(&node, "nofile", hard_limit(rustix::process::Resource::Nofile));
     until("a write succeeds again", || client.call(&put("last")).unwrap().code == 0);
     assert_eq!(node.terminate(), 0);
+}
+
+#[test]
+fn connection_limit_is_an_alert_while_it_lasts() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path(), &["-DconnectionsMax=3"]);
+    let clients: Vec<_> = (0..3).map(|_| TcpStream::connect(node.address).unwrap()).collect();
+    until_prints(5, &format!("status --http {}", node.http()), "connection-limit-1: ");
+    drop(clients);
+    healthy(&node);
+}
+
+#[test]
+#[ignore = "needs permission to create namespaces: root, or unprivileged user namespaces"]
+fn disk_with_few_inodes_is_an_alert() {
+    let dir = tempfile::tempdir().unwrap();
+    let script =
+        r#"mount -t tmpfs -o nr_inodes=200 tmpfs "$1" && exec "$0" serve --listen 127.0.0.1:0 --data "$1""#;
+    let mut command = command_for("unshare");
+    command.args(["-rm", "sh", "-c", script, env!("CARGO_BIN_EXE_raft-namesrv")]).arg(dir.path());
+    alerted(&Node::spawn(command), &["disk-inodes-1"]);
 }

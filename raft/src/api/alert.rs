@@ -115,6 +115,16 @@ pub enum AlertKey {
     CommitsStalled,
     /// This node cannot open a connection to this member, or large messages to it get lost.
     LinkTo(NodeId),
+    /// This node turns brokers and clients away, because it has as many connections as it may.
+    ConnectionLimit,
+    /// This node's process can open no more files or connections.
+    OpenFiles,
+    /// This node's process can start no more threads.
+    ThreadLimit,
+    /// The disk has nearly no inodes left.
+    DiskInodes,
+    /// This node's wall clock differs from those of most others.
+    Clock,
 }
 
 const CREDENTIALS: &str = "credentials";
@@ -162,6 +172,11 @@ impl AlertKey {
             Self::IncarnationOf(_) => Alert::START_OF,
             Self::StateOf(_) => Alert::STATE_OF,
             Self::LinkTo(_) => "link to node",
+            Self::ConnectionLimit => "connection limit",
+            Self::OpenFiles => "open files",
+            Self::ThreadLimit => "thread limit",
+            Self::DiskInodes => "disk inodes",
+            Self::Clock => "clock",
             Self::Unknown(key) => key,
         }
     }
@@ -190,7 +205,7 @@ impl AlertKey {
         candidates.find(|key| key.to_string() == encoded).unwrap_or_else(|| Self::Unknown(encoded.to_owned()))
     }
 
-    fn all(id: NodeId, credentials: &str) -> [Self; 33] {
+    fn all(id: NodeId, credentials: &str) -> [Self; 38] {
         [
             Self::NoLeader,
             Self::Unreached,
@@ -225,6 +240,11 @@ impl AlertKey {
             Self::StateOf(id),
             Self::CommitsStalled,
             Self::LinkTo(id),
+            Self::ConnectionLimit,
+            Self::OpenFiles,
+            Self::ThreadLimit,
+            Self::DiskInodes,
+            Self::Clock,
         ]
     }
 }
@@ -254,7 +274,7 @@ mod tests {
              tail,directory,outdated directory,eviction guard,adoption,no users,no master,single \
              copy,unclean election,failover suspended,refused brokers,credentials peer \
              secret,node 7,version of node 7,refused by node 7,directory of node 7,start of node 7,state of \
-             7,commits stalled,link to node 7"
+             7,commits stalled,link to node 7,connection limit,open files,thread limit,disk inodes,clock"
         );
         assert_eq!(encoded.map(|key| AlertKey::decode(&key)), keys);
         assert_eq!(AlertKey::decode("moon phase 3"), AlertKey::Unknown("moon phase 3".into()));

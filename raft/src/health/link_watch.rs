@@ -2,7 +2,7 @@
 //!
 //! Heartbeats prove little: they are small, use connections that are already open, and go only from the leader to
 //! the followers. A write through a follower, or the next election, needs more. So each node regularly sends each
-//! member a large message on a new connection.
+//! member a large message on a new connection. The reply also has the member's wall clock.
 
 use crate::api::{AlertKey, NodeId};
 use crate::local::LocalNode;
@@ -27,6 +27,8 @@ const IDLE_MAX: Duration = Duration::from_secs(3);
 /// this process, and the time a restart of the peer.
 const FAILURES_MIN: u32 = 3;
 const FAILING_FOR: Duration = Duration::from_secs(6);
+/// A slower reply says too little about the clock.
+const CLOCK_ROUND_TRIP_MAX: Duration = Duration::from_secs(2);
 /// More than a jumbo frame.
 static PADDING: [u8; 10 << 10] = [0; _];
 
@@ -41,6 +43,8 @@ struct Link {
     due: Instant,
     /// The number of failures in a row, and when the first of those probes began.
     failures: Option<(u32, Instant)>,
+    /// How far the member's clock was ahead at the last probe, if that is known.
+    clock_offset_ms: Option<i64>,
 }
 
 impl LinkWatch {
@@ -59,10 +63,15 @@ impl LinkWatch {
                 self.local.alerts.clear(&AlertKey::LinkTo(id));
             }
             for id in others {
-                links.entry(id).or_insert(Link { due: now, failures: None });
+                links.entry(id).or_insert(Link { due: now, failures: None, clock_offset_ms: None });
             }
             let due = links.iter_mut().filter(|(_, link)| link.due <= now);
             join_all(due.map(|(id, link)| self.check(*id, link))).await;
+            let offsets = links.iter().filter_map(|(id, link)| Some((*id, link.clock_offset_ms?))).collect();
+            match self.local.runtime.update(&offsets) {
+                Some(text) => self.local.alerts.raise(AlertKey::Clock, text),
+                None => self.local.alerts.clear(&AlertKey::Clock),
+            }
         }
     }
 
@@ -76,8 +85,8 @@ impl LinkWatch {
         let result = self.probe(id).await;
         let is_raised = self.local.alerts.is_raised(&key);
         match result {
-            Ok(()) => {
-                *link = Link { due: begun + PROBE_INTERVAL, failures: None };
+            Ok(offset) => {
+                *link = Link { due: begun + PROBE_INTERVAL, failures: None, clock_offset_ms: offset };
                 if is_raised {
                     self.local.alerts.clear(&key);
                     tracing::info!("the link from node {me} to node {id} works again");
@@ -86,7 +95,11 @@ impl LinkWatch {
             Err(why) => {
                 let (count, since) =
                     link.failures.map_or((1, begun), |(count, since)| (count.saturating_add(1), since));
-                *link = Link { due: Instant::now() + RETRY_DELAY, failures: Some((count, since)) };
+                *link = Link {
+                    due: Instant::now() + RETRY_DELAY,
+                    failures: Some((count, since)),
+                    clock_offset_ms: None,
+                };
                 if !is_raised && count >= FAILURES_MIN && since.elapsed() >= FAILING_FOR {
                     self.local
                         .alerts
@@ -96,19 +109,23 @@ impl LinkWatch {
         }
     }
 
-    /// The error says what failed, and what to check.
-    async fn probe(&self, id: NodeId) -> Result<(), String> {
+    /// Returns the offset of the member's clock. The error says what failed, and what to check.
+    async fn probe(&self, id: NodeId) -> Result<Option<i64>, String> {
         let connection = self.peers.connect_for_probe(id).await.map_err(|why| {
             format!("no new connection opens ({why}). Check that node {id} runs, and the firewalls on the way to its peer port")
         })?;
         if connection.info.capabilities & ANSWERS_PROBES == 0 {
-            return Ok(());
+            return Ok(None);
         }
         let request = Request::Probe(Bytes::from_static(&PADDING));
         let call =
             async { connection.send(&request, Limit::Progress(IDLE_MAX)).await?.reply(IDLE_MAX).await };
+        let sent = Instant::now();
         match call.await {
-            Ok(Reply::Probed { .. }) => Ok(()),
+            Ok(Reply::Probed { unix_ms, .. }) => {
+                let offset = unix_ms.checked_signed_diff(self.local.runtime.own_unix_ms());
+                Ok(offset.filter(|_| sent.elapsed() < CLOCK_ROUND_TRIP_MAX))
+            }
             Ok(_) => Err(format!("node {id} sent an unexpected reply. Check its log")),
             Err(why) => Err(format!(
                 "a connection opens, but a large message gets lost ({why}). Check the MTU along the link"

@@ -2,12 +2,14 @@
 //! network nor openraft.
 
 mod alerts;
+mod clock;
 mod incarnations;
 mod members;
 mod node;
 mod vote_latency;
 
 pub(crate) use alerts::Alerts;
+pub(crate) use clock::AgreedClock;
 pub(crate) use incarnations::{Incarnation, IncarnationRefusal, Incarnations, ProcessClaim};
 pub(crate) use members::{Contact, MemberSet, MemberView, Members};
 pub(crate) use node::{Lifecycle, LocalNode};

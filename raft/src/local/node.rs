@@ -1,6 +1,6 @@
 //! This node's identity, storage, lifecycle and disk state.
 
-use super::{Alerts, Incarnation, Incarnations, MemberView, VoteLatency};
+use super::{AgreedClock, Alerts, Incarnation, Incarnations, MemberView, VoteLatency};
 use crate::api::{AlertKey, Directory, Member, Metrics, NodeId, Options, check_peer_address};
 use crate::util::{Lookups, Supervisor, WarnLimits, blocking};
 use parking_lot::{Mutex, MutexGuard};
@@ -21,7 +21,7 @@ pub(crate) struct LocalNode {
     pub(crate) directory_id: u128,
     pub(crate) directory: Arc<dyn Directory>,
     pub(crate) log: Arc<dyn Log>,
-    pub(crate) runtime: Arc<dyn Runtime>,
+    pub(crate) runtime: Arc<AgreedClock>,
     pub(crate) members: MemberView,
     pub(crate) alerts: Alerts,
     pub(crate) metrics: Arc<Metrics>,
@@ -59,7 +59,7 @@ impl LocalNode {
             directory_id,
             directory,
             log,
-            runtime,
+            runtime: Arc::new(AgreedClock::new(runtime)),
             members: MemberView::default(),
             alerts: Alerts::default(),
             metrics: Arc::default(),

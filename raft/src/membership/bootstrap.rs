@@ -19,6 +19,7 @@ use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use storage::runtime::Runtime;
 use tokio::time::{Instant, sleep};
 
 /// Delay between rounds of requests.

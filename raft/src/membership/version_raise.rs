@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use storage::command::Origin;
 use storage::deliberate_bug::Bug;
+use storage::runtime::Runtime;
 use storage::{Change, ClusterVersion, Command};
 use tokio::time::sleep;
 

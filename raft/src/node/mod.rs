@@ -262,6 +262,19 @@ impl Node {
         self.inner.status.alerts()
     }
 
+    /// Raises an alert of the caller's for ten seconds, and logs it.
+    #[doc(hidden)]
+    pub fn raise_alert(&self, key: crate::api::AlertKey, text: String) {
+        self.inner.local.alerts.raise_expiring(key, text);
+    }
+
+    /// [`Parts::runtime`], with the wall clock that the members agree on. Use it for times that other nodes see.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn runtime(&self) -> Arc<dyn Runtime> {
+        self.inner.local.runtime.clone()
+    }
+
     /// Transfers leadership to a voter, by default the one with the longest log, and waits until that voter
     /// is the leader. Works on any node. Returns the new leader.
     ///

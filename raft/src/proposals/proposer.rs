@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use storage::command::Origin;
 use storage::deliberate_bug::Bug;
+use storage::runtime::Runtime;
 use storage::{Change, Outcome, Position};
 use storage::{ClusterVersion, Command};
 use tokio::sync::{mpsc, oneshot};

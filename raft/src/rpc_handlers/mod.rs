@@ -75,7 +75,7 @@ impl ConnectionHandler for PeerConnection {
                         Reply::Message(rpc.messages.of(channel).handle(self.from.info.node_id, message).await)
                     }
                     Request::Probe(padding) => {
-                        Reply::Probed { padding, unix_ms: rpc.raft.local.runtime.unix_ms() }
+                        Reply::Probed { padding, unix_ms: rpc.raft.local.runtime.own_unix_ms() }
                     }
                     _ => wrong_channel(),
                 },

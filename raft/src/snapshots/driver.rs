@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use storage::LogId;
 use storage::disk::SpaceLevel;
+use storage::runtime::Runtime;
 use storage::snapshots::Snapshots;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};

@@ -6,6 +6,7 @@
 mod alerts;
 mod batching;
 mod bootstrap;
+mod clocks;
 mod common;
 mod counted_starts;
 mod deposed_leader;

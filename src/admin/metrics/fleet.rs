@@ -3,12 +3,13 @@
 use super::out::MetricWriter;
 use crate::admin::fleet;
 use crate::namesrv::health::{self, Mark, Observations};
+use crate::node::RunningNode;
 use std::fmt;
-use storage::RouteInfo;
 
-pub(super) fn write(out: &mut MetricWriter<'_>, table: &RouteInfo) -> fmt::Result {
+pub(super) fn write(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::Result {
+    let table = &running.node.table();
     // A scrape must not wait for the leader, which alone knows the held and the overdue brokers.
-    let groups = fleet::groups(table, &Observations::default());
+    let groups = fleet::groups(running, table, &Observations::default());
     let marks = Mark::ALL.into_iter().filter(|mark| !matches!(mark, Mark::Held | Mark::Overdue));
     let count = |mark: Mark| {
         let label = serde_json::json!(mark).as_str().unwrap_or_default().replace('-', "_");

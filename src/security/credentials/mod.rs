@@ -103,8 +103,8 @@ impl Credentials {
     }
 
     /// Files that failed to reload, and certificates that expire soon.
-    pub(crate) fn alerts(&self, unix_ms: u64) -> impl Iterator<Item = Alert> {
-        self.watched.iter().filter_map(move |watched| watched.alert(Duration::from_millis(unix_ms)))
+    pub(crate) fn alerts(&self) -> impl Iterator<Item = Alert> {
+        self.watched.iter().filter_map(|watched| watched.alert(now()))
     }
 
     /// For each purpose, the earliest expiry of the certificates it depends on, in seconds since the Unix

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::command::{Change, Command, Origin, RetireNode};
+use storage::runtime::Runtime;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// How often to check for an unfinished replacement.

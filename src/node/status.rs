@@ -253,6 +253,10 @@ impl RunningNode {
 }
 
 impl StatusView {
+    pub(crate) fn alert_keys(&self) -> impl Iterator<Item = AlertKey> {
+        self.alerts.iter().map(|alert| AlertKey::decode(&alert.key))
+    }
+
     /// Builds the part of the status that comes from Raft and the tables.
     #[must_use]
     pub fn new(status: &Status, readiness: &Readiness, guard: GuardStatus, table: &RouteInfo) -> Self {

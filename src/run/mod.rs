@@ -98,7 +98,7 @@ impl Started {
         Box::pin(start(host, config, listeners))
     }
 
-    /// Stops the node: gracefully, unless Raft or the disk has failed.
+    /// Stops the node: gracefully, unless it has failed.
     #[inline(never)]
     fn end(self, failure: Option<String>) -> BoxFuture<'static, Result<(), RunError>> {
         Box::pin(async move {

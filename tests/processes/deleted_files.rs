@@ -18,6 +18,9 @@ fn assert_backup_restores(node: &Node, dir: &Path) {
     until_prints(0, &format!("kv get n k -n {}", restored.at()), "kept");
 }
 
+/// A name, and what happens to the data directory.
+type Loss = (&'static str, fn(&Path));
+
 const LOG: &str = "log/00000000000000000001.log";
 
 /// Starts a node that has one key and two snapshots, and takes no more snapshots, which would write the files anew.
@@ -53,7 +56,7 @@ fn replace_with_copy(path: &Path) {
 
 #[test]
 fn node_refuses_writes_and_keeps_serving_whichever_files_it_loses() {
-    let losses: [(&str, fn(&Path)); 10] = [
+    let losses: [Loss; 10] = [
         ("deleted log", |data| fs::remove_file(data.join(LOG)).unwrap()),
         ("deleted marker", |data| fs::remove_file(data.join("marker")).unwrap()),
         ("deleted snapshots", |data| fs::remove_dir_all(data.join("snapshots")).unwrap()),
@@ -68,7 +71,7 @@ fn node_refuses_writes_and_keeps_serving_whichever_files_it_loses() {
             file.write_all_at(b"other bytes", 100).unwrap();
         }),
     ];
-    let check = |(name, lose): (&str, fn(&Path))| {
+    let check = |(name, lose): Loss| {
         let dir = tempfile::tempdir().unwrap();
         let data = dir.path().join("data");
         let node = node_with_snapshots(&data);

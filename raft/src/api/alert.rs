@@ -113,8 +113,12 @@ pub enum AlertKey {
     Unknown(String),
     /// This node leads and a majority responds, but its entries are not committed.
     CommitsStalled,
-    /// This node cannot open a connection to this member, or large messages to it get lost.
-    LinkTo(NodeId),
+    /// This node cannot open a connection to a member, or large messages to it get lost.
+    #[non_exhaustive]
+    LinkTo {
+        /// The member.
+        node: NodeId,
+    },
     /// This node turns brokers and clients away, because it has as many connections as it may.
     ConnectionLimit,
     /// This node's process can open no more files or connections.
@@ -171,7 +175,7 @@ impl AlertKey {
             Self::DirectoryOf(_) => Alert::DIRECTORY_OF,
             Self::IncarnationOf(_) => Alert::START_OF,
             Self::StateOf(_) => Alert::STATE_OF,
-            Self::LinkTo(_) => "link to node",
+            Self::LinkTo { .. } => "link to node",
             Self::ConnectionLimit => "connection limit",
             Self::OpenFiles => "open files",
             Self::ThreadLimit => "thread limit",
@@ -190,7 +194,7 @@ impl AlertKey {
             | Self::RefusedBy(id)
             | Self::DirectoryOf(id)
             | Self::IncarnationOf(id)
-            | Self::LinkTo(id)
+            | Self::LinkTo { node: id }
             | Self::StateOf(id) => Some(*id),
             _ => None,
         }
@@ -239,7 +243,7 @@ impl AlertKey {
             Self::IncarnationOf(id),
             Self::StateOf(id),
             Self::CommitsStalled,
-            Self::LinkTo(id),
+            Self::LinkTo { node: id },
             Self::ConnectionLimit,
             Self::OpenFiles,
             Self::ThreadLimit,

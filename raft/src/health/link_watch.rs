@@ -60,7 +60,7 @@ impl LinkWatch {
             sleep_until(due.unwrap_or_else(|| Instant::now() + PROBE_INTERVAL)).await;
             let (others, now) = (self.others(), Instant::now());
             for (id, _) in links.extract_if(.., |id, _| !others.contains(id)) {
-                self.local.alerts.clear(&AlertKey::LinkTo(id));
+                self.local.alerts.clear(&AlertKey::LinkTo { node: id });
             }
             for id in others {
                 links.entry(id).or_insert(Link { due: now, failures: None, clock_offset_ms: None });
@@ -81,7 +81,7 @@ impl LinkWatch {
     }
 
     async fn check(&self, id: NodeId, link: &mut Link) {
-        let (me, key, begun) = (self.local.id(), AlertKey::LinkTo(id), Instant::now());
+        let (me, key, begun) = (self.local.id(), AlertKey::LinkTo { node: id }, Instant::now());
         let result = self.probe(id).await;
         let is_raised = self.local.alerts.is_raised(&key);
         match result {

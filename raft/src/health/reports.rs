@@ -19,7 +19,7 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) fn own(local: &LocalNode) -> Health {
     let members = local.members.load().ids().into_iter();
     Health {
-        failing_links: members.filter(|id| local.alerts.is_raised(&AlertKey::LinkTo(*id))).collect(),
+        failing_links: members.filter(|id| local.alerts.is_raised(&AlertKey::LinkTo { node: *id })).collect(),
         has_disk_trouble: local.alerts.is_raised(&AlertKey::Disk) || local.disk.space() == SpaceLevel::Min,
     }
 }

@@ -94,7 +94,7 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
     let context = NodeContext { runtime, supervisor: local.lifecycle.supervisor.clone() };
     let raft = context
         .clone()
-        .scope(build)
+        .scope(Box::pin(build))
         .await
         .map_err(|e| OpenError::Failed(format!("failed to start Raft: {e}")))?;
     let members = member_set(&applied.state().membership);

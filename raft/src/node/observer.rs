@@ -178,7 +178,7 @@ impl Observer {
         self.local.members.add_retired(retired.chain(removed.iter().copied()));
         for id in removed {
             self.peers.forget(id);
-            for key in [AlertKey::Peer(id), AlertKey::VersionOf(id), AlertKey::LinkTo(id)]
+            for key in [AlertKey::Peer(id), AlertKey::VersionOf(id), AlertKey::LinkTo { node: id }]
                 .iter()
                 .chain(&AlertKey::identity_of(id))
             {

@@ -30,8 +30,10 @@ pub async fn on_thread<T: Send + 'static>(mut work: impl FnOnce() -> T + Send + 
         }
         // Each attempt through tokio would log another panic.
         loop {
+            let is_free = try_thread().is_ok();
+            // The trial thread may hold the only free slot for a moment.
             sleep(RETRY_DELAY).await;
-            if try_thread().is_ok() {
+            if is_free {
                 break;
             }
         }

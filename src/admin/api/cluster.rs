@@ -2,7 +2,7 @@
 //! them.
 
 use super::alerts::AlertView;
-use super::tolerance::{failure_tolerance, take_badly_linked};
+use super::links;
 use crate::node::acknowledgments::cluster_key;
 use crate::node::alert_key::{ClusterKey, STATE_MISMATCH};
 use crate::node::status::MemberView;
@@ -51,10 +51,10 @@ impl ClusterView {
             let drained = node.status.as_ref().filter(|status| status.drained).map(|_| "drained");
             Some(format!("node {} is {}", node.id, drained.or(node.why_not_following())?))
         };
-        let mut available: Vec<_> = others().filter(|node| unavailable(node).is_none()).collect();
-        let badly_linked = take_badly_linked(&mut available).into_iter();
-        let badly_linked =
-            badly_linked.map(|node| format!("a link between node {} and another voter fails", node.id));
+        let available = others().filter(|node| unavailable(node).is_none());
+        let mut available: Vec<_> = available.filter_map(|node| node.status.as_ref()).collect();
+        let badly_linked = links::remove_badly_linked(&mut available).into_iter();
+        let badly_linked = badly_linked.map(|id| format!("a link between node {id} and another voter fails"));
         let unavailable: Vec<_> = others().filter_map(unavailable).chain(badly_linked).collect();
         let cause = if unavailable.is_empty() {
             "there are too few voters".to_owned()
@@ -90,6 +90,11 @@ pub struct NodeView {
 }
 
 impl NodeView {
+    fn why_not_following(&self) -> Option<&'static str> {
+        let Some(status) = &self.status else { return Some("unreachable") };
+        (status.leader.is_none() || status.behind).then_some("not following the leader")
+    }
+
     /// Returns the node that reported `status` and all members it knows, sorted by id. The others have no
     /// status yet.
     pub(crate) fn all_known_to(status: StatusView) -> Vec<Self> {
@@ -124,14 +129,25 @@ impl NodeView {
     }
 }
 
+fn failure_tolerance(nodes: &[NodeView]) -> usize {
+    let has = |status: &StatusView, key| status.alert_keys().any(|own| own == key);
+    if nodes.iter().flat_map(|node| &node.status).any(|status| has(status, AlertKey::CommitsStalled)) {
+        return 0;
+    }
+    let voters = || nodes.iter().filter(|node| node.voter);
+    // A drained voter still votes.
+    let following = voters().filter(|node| node.why_not_following().is_none()).flat_map(|node| &node.status);
+    let mut working: Vec<_> = following.filter(|status| !has(status, AlertKey::Disk)).collect();
+    links::remove_badly_linked(&mut working);
+    working.len().saturating_sub(voters().count() / 2 + 1)
+}
+
 /// Returns the seconds for which an alert is acknowledged.
 fn acknowledgment(nodes: &[NodeView], alert: &AlertView) -> Option<u64> {
     let statuses = || nodes.iter().filter_map(|node| node.status.as_ref());
     let left = |status: &StatusView| status.acknowledged.get(&alert.key).copied();
     // Nodes know of different groups, and each omits an acknowledgment that leaves out one of its own.
-    let is_raised = |status: &&StatusView| {
-        status.alerts.iter().any(|own| cluster_key(&AlertKey::decode(&own.key)) == alert.key)
-    };
+    let is_raised = |status: &&StatusView| status.alert_keys().any(|own| cluster_key(&own) == alert.key);
     if alert.is_about_groups() && statuses().filter(is_raised).any(|status| left(status).is_none()) {
         return None;
     }
@@ -152,7 +168,7 @@ fn find_alerts(nodes: &[NodeView]) -> Vec<AlertView> {
     alerts.extend(nodes.iter().filter_map(|node| health_alert(node, has_leader)));
     // The nodes' own alerts about lost contact would only repeat the ones above.
     let is_explained = !alerts.is_empty();
-    let is_down = |id: u64| nodes.iter().all(|node| node.id != id || node.status.is_none());
+    let all: Vec<_> = statuses().collect();
     for status in statuses() {
         let id = status.node_id;
         let said = |key, text: &str| AlertView::new(key, format!("node {id} reports: {text}"));
@@ -161,9 +177,9 @@ fn find_alerts(nodes: &[NodeView]) -> Vec<AlertView> {
             let said = said(ClusterKey::of_node_alert(&key, id).to_string(), &alert.text);
             match key {
                 AlertKey::NoLeader | AlertKey::Unreached if is_explained => {}
-                AlertKey::LinkTo(to) if is_down(to) => {}
+                AlertKey::LinkTo { node, .. } if links::is_explained(&all, status, node) => {}
                 // All links to one node share a key, and the text names each.
-                AlertKey::LinkTo(_)
+                AlertKey::LinkTo { .. }
                     if let Some(first) = alerts.iter_mut().find(|first| first.key == said.key) =>
                 {
                     first.text = format!("{}; {}", first.text, said.text);
@@ -335,6 +351,24 @@ mod tests {
             of(|s| s.leader.filter(|id| *id == s.node_id).map_or((), |_| raise(s, "commits stalled"))).1,
             0
         );
+    }
+
+    #[test]
+    fn link_to_a_refused_or_cut_off_node_is_no_second_alert() {
+        let node_3 = |calls_fail_too: bool, cause: fn(&mut StatusView)| {
+            of(|s| match s.node_id {
+                3 if calls_fail_too => {
+                    cause(s);
+                    [1, 2, 4, 5].iter().for_each(|id| raise(s, &format!("link to node {id}")));
+                }
+                3 => cause(s),
+                _ => raise(s, "link to node 3"),
+            })
+        };
+        let stale = |s: &mut StatusView| (s.leader, s.stale) = (None, true);
+        assert_eq!(node_3(true, |s| raise(s, Alert::OUTDATED)), ("identity-3".into(), 1));
+        assert_eq!(node_3(true, stale), ("stale-3".into(), 1));
+        assert_eq!(node_3(false, stale).0, "stale-3 link-to-node-3", "the direction points to a firewall");
     }
 
     #[test]

@@ -4,8 +4,8 @@ mod alerts;
 mod brokers;
 mod cluster;
 mod controller;
+mod links;
 mod members;
-mod tolerance;
 mod users;
 
 pub use crate::node::status::{CountsView, MemberView, NodeAlert, Readiness, StatusView};

@@ -22,7 +22,7 @@ accepts, see [Settings](settings.md).
 | 1 | Data, settings or a request were rejected, or no address responded |
 | 2 | Invalid arguments |
 | 3 | The node cannot listen on one of its ports |
-| 4 | Raft or the disk has failed; restart the node |
+| 4 | A task of the node or its disk has failed; restart the node |
 | 5 | The cluster has an unacknowledged alert (`status` and `alerts`), or the nameservers differ (`compare`) |
 | 6 | The history violates a rule (`chaos`) |
 | 7 | The run is inconclusive (`chaos`) |

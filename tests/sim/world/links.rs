@@ -30,6 +30,9 @@ impl World {
     }
 
     fn reports_link(&mut self, from: NodeId, to: NodeId) -> bool {
-        self.node(from).alerts().iter().any(|alert| AlertKey::decode(&alert.key) == AlertKey::LinkTo(to))
+        self.node(from)
+            .alerts()
+            .iter()
+            .any(|alert| matches!(AlertKey::decode(&alert.key), AlertKey::LinkTo { node, .. } if node == to))
     }
 }

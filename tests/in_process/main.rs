@@ -14,6 +14,7 @@ mod lagging_node;
 mod late_requests;
 mod limits;
 mod liveness;
+mod lost_leader;
 mod nodes;
 mod overrides;
 mod own_process;

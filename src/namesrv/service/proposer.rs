@@ -33,11 +33,17 @@ impl Proposer {
         if !matches!(change, Change::RegisterTopic(_)) {
             return self.propose_once(sender, change, deadline).await;
         }
-        // After a conflict, the next check decides whether the request has become late.
+        // Brokers do not retry. Each attempt begins with a read barrier, and checks whether the request has become late.
+        let mut unknown = None;
         loop {
-            let done = self.propose_once(sender, change.clone(), deadline).await?;
-            if !matches!(done.outcome, Outcome::Conflict { .. }) || Instant::now() >= deadline {
-                return Ok(done);
+            let result = self.propose_once(sender, change.clone(), deadline).await;
+            let may_retry = Instant::now() < deadline;
+            match result {
+                Ok(Proposed { outcome: Outcome::Done { .. }, .. }) => return result,
+                Ok(Proposed { outcome: Outcome::Conflict { .. }, .. }) if may_retry => {}
+                Err(error @ RequestError::Unknown(_)) if may_retry => unknown = Some(error),
+                // The earlier attempt may have taken effect all the same.
+                _ => return unknown.map_or(result, Err),
             }
         }
     }

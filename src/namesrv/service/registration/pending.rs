@@ -19,6 +19,7 @@ use crate::remoting::protocol::{ReadOptions, Reply};
 use crate::remoting::wire::codes::{request, result};
 use crate::security::access::{self, AuditedRequest};
 use bytes::Bytes;
+use raft::RequestError;
 use std::sync::Arc;
 use storage::command::{Change, Name, Registration};
 use storage::outcome::ConflictKind;
@@ -55,6 +56,7 @@ pub(in crate::namesrv::service) fn begin(registrar: &Arc<Registrar>, arrival: Ar
         is_superseded: false,
         topic_count: None,
         remedy: None,
+        unknown: None,
     };
     // A large body may have to wait, and may end up with SYSTEM_BUSY. Most brokers send no other heartbeat,
     // and must not expire just because this node is overloaded.
@@ -85,6 +87,8 @@ struct PendingRegistration {
     /// Set if the last comparison found a mismatch.
     remedy: Option<Remedy>,
     census: Option<Ticket>,
+    /// Set once a proposal may have taken effect. No later refusal can rule that out.
+    unknown: Option<RequestError>,
 }
 
 /// The result of reconciling a registration with the table.
@@ -190,7 +194,7 @@ impl PendingRegistration {
         }
     }
 
-    /// Proposes the difference from the table, retrying after each conflict until the deadline.
+    /// Proposes the difference from the table, retrying after each conflict or unknown outcome until the deadline.
     async fn compare_and_propose(&mut self, parsed: &mut Arc<ParsedRegistration>) -> Result<Verdict, Reply> {
         // A group version observed on the leader after this registration arrived.
         let mut at_leader = None;
@@ -266,7 +270,10 @@ impl PendingRegistration {
         Err(replies::of_failed_write(&refuse_late(&self.sender)))
     }
 
-    async fn propose_difference(&self, difference: Box<Registration>) -> Result<(Outcome, Position), Reply> {
+    async fn propose_difference(
+        &mut self,
+        difference: Box<Registration>,
+    ) -> Result<(Outcome, Position), Reply> {
         let table = self.registrar.table();
         let key = self.received.key();
         if table.settings().delete_topic_with_broker_registration {
@@ -288,14 +295,25 @@ impl PendingRegistration {
 
     /// Returns once this node has applied the outcome, so after a conflict the table has the new group
     /// version.
-    async fn propose(&self, change: Change) -> Result<(Outcome, Position), Reply> {
+    ///
+    /// An unknown outcome becomes a conflict, because brokers do not retry. The change carries its group version, so
+    /// it applies at most once, and the next comparison shows whether it has.
+    async fn propose(&mut self, change: Change) -> Result<(Outcome, Position), Reply> {
         // The broker is alive, whatever the outcome of the proposal.
         self.heartbeat(Strength::Weak)?;
-        let proposed = self.registrar.proposer.propose(&self.sender, change, self.deadline).await;
-        proposed.map(|done| (done.outcome, done.position)).map_err(|error| {
-            self.registrar.counters.no_leader.add_one();
-            replies::of_failed_write(&error)
-        })
+        match self.registrar.proposer.propose(&self.sender, change, self.deadline).await {
+            Ok(done) => Ok((done.outcome, done.position)),
+            Err(error @ RequestError::Unknown(_)) => {
+                self.unknown = Some(error);
+                self.catch_up().await?;
+                let group_version = self.registrar.table().group_version(self.received.broker());
+                Ok((Outcome::Conflict { group_version }, group_version))
+            }
+            Err(error) => {
+                self.registrar.counters.no_leader.add_one();
+                Err(replies::of_failed_write(&error))
+            }
+        }
     }
 
     /// Treats a no-op registration as a heartbeat, and has the leader confirm that the broker is registered.
@@ -446,7 +464,8 @@ impl PendingRegistration {
     /// Every registration ends here.
     fn finish(self, reply: Reply) -> Progress {
         self.registrar.proposer.record_answer(&self.sender);
-        Progress::Done(reply)
+        let unknown = self.unknown.filter(|_| reply.code != result::SUCCESS);
+        Progress::Done(unknown.map_or(reply, |error| replies::of_failed_write(&error)))
     }
 
     /// Audits a successful change, since only this code can tell it from a heartbeat. The server audits

@@ -1,6 +1,6 @@
 //! The table converges on the brokers' topics, although no node saw them change.
 
-use crate::client::{Broker, Client, request};
+use crate::client::{Broker, Client, bytes_of, request};
 use crate::late_requests::{at, changed, registered, topics, with_queues};
 use crate::nodes::{self, Node, simulated};
 use raft_namesrv::wire::codes::request as code;
@@ -90,25 +90,15 @@ async fn routed(nodes: &[Node]) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn topics_of_an_earlier_process_are_dropped_once_all_members_are_upgraded() {
-    let mut nodes = simulated::cluster_with(3, |config| config.known_version = ClusterVersion::SIXTH).await;
-    let mut connections = vec![registered(&nodes, 0, &listing("b gone kept", 9)).await];
-    let restarted = listing("b kept", 1);
-    for expected in ["b gone kept", "b gone kept", "b kept"] {
-        nodes::upgrade_next(&mut nodes).await;
-        if expected == "b kept" {
-            nodes[2].settled().await;
-        }
-        let mut connection = Client::connect(nodes[2].address()).await;
-        assert_eq!(register_while_asked(&mut connection, &restarted).await, 3);
-        assert_eq!(routed(&nodes).await, expected);
+async fn topics_of_an_earlier_process_are_dropped_after_three_rounds() {
+    let nodes = simulated::cluster(3).await;
+    let _old = registered(&nodes, 0, &listing("b gone kept", 9)).await;
+    let (mut connection, restarted) = (Client::connect(nodes[2].address()).await, listing("b kept", 1));
+    assert_eq!(register_while_asked(&mut connection, &restarted).await, 3);
+    assert_eq!(routed(&nodes).await, "b kept");
 
-        let known = &nodes[2].running.service.registrations.known_digest;
-        let before = known.get();
-        connection.done(&restarted.register()).await;
-        assert_eq!(known.get(), before + 1, "the census is over");
-        connections.push(connection);
-    }
+    connection.done(&restarted.register()).await;
+    assert_eq!(nodes[2].running.service.registrations.known_digest.get(), 1, "the tally has ended");
 }
 
 #[tokio::test(start_paused = true)]
@@ -133,7 +123,7 @@ async fn partial_registrations_on_a_new_connection_keep_all_topics_of_the_broker
 }
 
 #[tokio::test(start_paused = true)]
-async fn census_ends_early_if_all_topics_are_listed_or_the_marker_never_is() {
+async fn master_is_not_asked_again_if_it_lists_all_topics_or_never_its_own() {
     let nodes = simulated::cluster(1).await;
     let mut connections = vec![registered(&nodes, 0, &listing("b c d", 1)).await];
     for (names, registrations) in [("b c d", 1), ("c d", 2)] {
@@ -145,7 +135,6 @@ async fn census_ends_early_if_all_topics_are_listed_or_the_marker_never_is() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "known fault: a census that ends below cluster version 7 is not repeated on its connection"]
 async fn topics_of_an_earlier_process_are_dropped_on_a_connection_that_outlasts_the_upgrade() {
     let mut nodes = simulated::cluster_with(3, |config| config.known_version = ClusterVersion::SIXTH).await;
     let _old = registered(&nodes, 2, &listing("b gone kept", 9)).await;
@@ -167,7 +156,7 @@ async fn topics_of_an_earlier_process_are_dropped_on_a_connection_that_outlasts_
 }
 
 #[tokio::test(start_paused = true)]
-async fn census_of_a_closed_connection_passes_to_another() {
+async fn tally_of_a_closed_connection_does_not_disturb_another() {
     let nodes = simulated::cluster(1).await;
     let _old = registered(&nodes, 0, &listing("b gone kept", 1)).await;
     let restarted = listing("b kept", 2);
@@ -176,12 +165,12 @@ async fn census_of_a_closed_connection_passes_to_another() {
     drop(registered(&nodes, 0, &restarted).await);
     let counters = nodes[0].running.server.counters();
     nodes::until("it is closed", async || counters.connections_now.get() == 2).await;
-    assert_eq!(register_while_asked(&mut connection, &restarted).await, 3);
+    assert_eq!(register_while_asked(&mut connection, &restarted).await, 2);
     assert_eq!(routed(&nodes).await, "b kept");
 }
 
 #[tokio::test(start_paused = true)]
-async fn census_does_not_depend_on_the_node_that_applied_the_first_copy() {
+async fn tally_does_not_depend_on_the_node_that_applied_the_first_copy() {
     let nodes = simulated::cluster(3).await;
     let _old = registered(&nodes, 0, &listing("b gone kept", 1)).await;
     let restarted = listing("b kept", 2);
@@ -193,7 +182,7 @@ async fn census_does_not_depend_on_the_node_that_applied_the_first_copy() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn census_ends_although_a_slave_changes_the_group_at_the_same_moment() {
+async fn topic_is_dropped_although_a_slave_changes_the_group_at_the_same_moment() {
     let nodes = simulated::cluster(3).await;
     let _old = registered(&nodes, 0, &listing("b gone kept", 1)).await;
     let mut master = Client::connect(nodes[1].address()).await;
@@ -203,5 +192,93 @@ async fn census_ends_although_a_slave_changes_the_group_at_the_same_moment() {
         let unchanged = listing("b kept", 2).register();
         tokio::join!(slave.done(&change), master.done(&unchanged));
     }
+    assert_eq!(routed(&nodes).await, "b kept");
+}
+
+#[tokio::test(start_paused = true)]
+async fn topic_that_a_running_master_no_longer_lists_is_dropped() {
+    // The broker keeps its other topics, creates one in each period, or also deletes one in each.
+    for (rounds, expected) in [
+        (["b k", "b k", "b k"], "b k"),
+        (["b k", "b k r1", "b k r1 r2"], "b k r1 r2"),
+        (["b k t0", "b k t1", "b k t2"], "b k t2"),
+    ] {
+        let nodes = simulated::cluster(1).await;
+        let mut connection = registered(&nodes, 0, &listing("b gone k", 1)).await;
+        for (names, round) in rounds.into_iter().zip(0..) {
+            assert!(routed(&nodes).await.contains("gone"));
+            let previous = format!("t{}", round - 1);
+            connection.done(&request(code::DELETE_TOPIC_IN_NAMESRV, &[("topic", &previous)])).await;
+            connection.done(&listing(names, 2 + round).register()).await;
+        }
+        assert_eq!(routed(&nodes).await, expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn topic_that_is_created_during_a_tally_stays() {
+    let nodes = simulated::cluster(1).await;
+    let mut connection = registered(&nodes, 0, &listing("b gone kept", 1)).await;
+    let mut admin = Client::connect(nodes[0].address()).await;
+    for round in 0..3 {
+        connection.done(&listing("b kept", 2).register()).await;
+        if round == 0 {
+            admin.done(&with_queues(8)).await;
+        }
+    }
+    assert_eq!(routed(&nodes).await, "b b_t0 kept");
+}
+
+#[tokio::test(start_paused = true)]
+async fn registration_that_fails_before_the_previous_one_is_answered_is_a_gap() {
+    let nodes = simulated::cluster(3).await;
+    let _old = registered(&nodes, 0, &listing("b c d", 1)).await;
+    let mut connection = Client::connect(nodes[1].address()).await;
+    let (first, damaged) = (listing("b c", 1), listing("d", 1).register().with("bodyCrc32", "7"));
+    for _ in 0..3 {
+        connection.send_bytes(&[bytes_of(&first.register()), bytes_of(&damaged)].concat()).await;
+        assert_eq!(connection.next().await.unwrap().code + connection.next().await.unwrap().code, 1);
+    }
+    assert_eq!(routed(&nodes).await, "b c d");
+}
+
+/// A 5.x broker copies its topics, and reads its version only when it encodes the request. So after a change to
+/// `b_t0`, it can send the old table under the new version.
+#[tokio::test(start_paused = true)]
+async fn old_table_under_a_new_version_is_repaired() {
+    let old = at("a:1", 0);
+    let (new, increment) = changed(&old, 0, 2);
+    let damaged_increment = increment.clone().with("bodyCrc32", "7");
+    let refused_topic = with_queues(2).with_body(&br#"{"queueDatas":[{"brokerName":"unknown"}]}"#[..]);
+    for change in [increment, with_queues(2), damaged_increment, refused_topic] {
+        let nodes = simulated::cluster(1).await;
+        let mut connection = registered(&nodes, 0, &old).await;
+        connection.done(&Broker { counter: new.counter, ..old.clone() }.register()).await;
+        connection.ask(&change).await;
+        register_while_asked(&mut connection, &new).await;
+        assert_eq!(topics(&nodes).await, [(2, 6), (4, 6)], "after {change:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn second_table_under_one_version_counts_from_its_second_registration() {
+    let (nodes, old) = (simulated::cluster(1).await, at("a:1", 0));
+    let mut connection = registered(&nodes, 0, &old).await;
+    let new = Broker { counter: old.counter, ..changed(&old, 0, 2).0 };
+    for queues in [4, 2] {
+        connection.done(&new.register()).await;
+        assert_eq!(topics(&nodes).await[0], (queues, 6));
+    }
+}
+
+/// No request follows a deletion, so nothing but the old table itself can make the node ask again.
+#[tokio::test(start_paused = true)]
+async fn deleted_topic_that_an_old_table_brings_back_is_dropped_again() {
+    let nodes = simulated::cluster(1).await;
+    let mut connection = registered(&nodes, 0, &listing("b gone kept", 1)).await;
+    let mut admin = Client::connect(nodes[0].address()).await;
+    admin.done(&request(code::DELETE_TOPIC_IN_NAMESRV, &[("topic", "gone")])).await;
+    connection.done(&listing("b gone kept", 2).register()).await;
+    register_while_asked(&mut connection, &listing("b kept", 2)).await;
     assert_eq!(routed(&nodes).await, "b kept");
 }

@@ -6,11 +6,12 @@
 //! - `sender` records where a write came from, and `late` decides whether it is too old to apply.
 //! - `controller` passes on the requests of brokers in controller mode.
 //! - `operations` executes an operator's commands, and `address_view` selects the addresses that a client sees.
-//! - `unlisted` finds the topics that a master no longer has.
+//! - `claims` remembers what a connection has registered, and `tally` finds the topics that a master no longer has.
 //! - `readiness` decides whether this node may serve lookups.
 
 mod address_view;
 mod adoption;
+mod claims;
 mod controller;
 mod late;
 mod operations;
@@ -20,7 +21,7 @@ mod readiness;
 mod registration;
 mod sender;
 mod session;
-mod unlisted;
+mod tally;
 
 pub use adoption::Adoption;
 pub(crate) use readiness::{Conditions, NotReady};
@@ -182,7 +183,6 @@ impl Service {
             budgets: Arc::clone(&budgets),
             views: ViewSelector::default(),
             started: Instant::now(),
-            censuses: Arc::clone(&registrar.censuses),
             has_large_routes: AtomicBool::new(false),
             has_large_lists: AtomicBool::new(false),
         };
@@ -410,7 +410,7 @@ impl Service {
         registration::begin(&self.registrar, arrival)
     }
 
-    /// Records a broker's request as a heartbeat, whatever its reply, and counts UNREGISTER requests.
+    /// Records a broker's request as a heartbeat, whatever its reply, and notes the arrival of its writes.
     fn note_sender(
         &self,
         session: &Session,
@@ -424,6 +424,11 @@ impl Service {
             }
             Request::RegisterBroker(_) => {
                 session.exempt_from_views();
+                return Ok(());
+            }
+            // If this change fails, the table may already have the version that includes it.
+            Request::RegisterTopic(_) => {
+                session.claims().unsettle();
                 return Ok(());
             }
             Request::BrokerHeartbeat(ask) => (ask.cluster, ask.address),

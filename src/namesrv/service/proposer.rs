@@ -124,7 +124,7 @@ fn bind_incarnations(
             return Err(refuse_late(sender));
         }
         removal.incarnation = Some(live.incarnation);
-        sender.session.forget_claim(&key);
+        sender.session.claims().forget(&key);
     }
     removals.brokers.retain(|removal| removal.incarnation.is_some());
     Ok(())

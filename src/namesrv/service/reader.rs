@@ -3,8 +3,7 @@
 use super::address_view::{ViewSelector, Viewer};
 use super::adoption::Adoption;
 use super::readiness::ReadGate;
-use super::session::{Coverage, Session};
-use super::unlisted::Censuses;
+use super::session::Session;
 use super::{Progress, revision_of, with_revision};
 use crate::liveness::Liveness;
 use crate::namesrv::handlers::{self, NodeSettings, ReadContext, replies};
@@ -32,7 +31,6 @@ pub(super) struct Reader {
     pub(super) views: ViewSelector,
     pub(super) budgets: Arc<Budgets>,
     pub(super) started: Instant,
-    pub(super) censuses: Arc<Censuses>,
     /// Set by the first large route. Until then, lookups skip the size estimate.
     pub(super) has_large_routes: AtomicBool,
     /// Set by the first large reply of any other kind.
@@ -143,15 +141,12 @@ impl Reader {
         let Request::QueryDataVersion(ask) = request else { return false };
         let broker = BrokerKey { cluster: ask.cluster.into(), address: ask.address.into() };
         // An equal version does not show that every change before it has arrived.
-        let master = table.live(&broker).filter(|live| live.id == MASTER_ID);
-        let is_unconfirmed = master.is_some() && viewer.session.coverage(table, &broker) == Coverage::Unknown;
-        if is_unconfirmed && !viewer.command.is_oneway() {
+        let is_master = table.live(&broker).is_some_and(|live| live.id == MASTER_ID);
+        let is_unsettled = is_master && !viewer.session.claims().is_settled(table, &broker);
+        if is_unsettled && !viewer.command.is_oneway() {
             viewer.session.record_ask_to_register();
         }
-        is_unconfirmed
-            || master.is_some_and(|live| self.censuses.is_running(viewer.session, &live.broker))
-            || master.is_some_and(|live| self.censuses.is_abandoned(&live.broker))
-            || self.liveness.needs_registration(&broker)
+        is_unsettled || self.liveness.needs_registration(&broker)
     }
 
     /// Waits until this node can serve the requested read mode, then answers.

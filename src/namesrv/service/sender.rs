@@ -1,8 +1,9 @@
 //! Records who sent a write and when. Both are checked again just before proposing, because this node's table
 //! may have been stale on arrival, and the request itself may be old.
 
+use super::claims::Claim;
 use super::revision_of;
-use super::session::{Claim, Session};
+use super::session::Session;
 use crate::controller::Endpoint;
 use std::sync::Arc;
 use storage::RouteInfo;
@@ -93,7 +94,7 @@ impl Sender {
     /// Returns the broker's last accepted registration on this connection, unless it was sent after this
     /// write.
     pub(super) fn claim(&self, broker: &BrokerKey) -> Option<Claim> {
-        self.session.claim(broker).filter(|claim| claim.number < self.number)
+        self.session.claims().get(broker).filter(|claim| claim.number < self.number)
     }
 
     /// Returns the earliest revision at which this broker could have sent the write.

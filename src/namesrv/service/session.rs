@@ -1,15 +1,15 @@
 //! The service's per-connection state.
 
-use crate::limits::BROKERS_PER_CONNECTION_MAX;
+use super::claims::{Claim, Claims};
+use super::tally::Tally;
 use crate::liveness::SessionId;
 use parking_lot::{Mutex, MutexGuard};
-use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use storage::Position;
 use storage::command::Name;
 use storage::route_info::BrokerKey;
-use storage::{Position, RouteInfo};
 use tokio::sync::Semaphore;
 
 const NO_VIEW: u16 = u16::MAX;
@@ -33,30 +33,7 @@ pub(crate) struct Session {
     is_asked_to_register: AtomicBool,
     /// The result of [`Session::view`] in the lowest 16 bits, and above them the revision that it holds for.
     view: AtomicU64,
-    claims: Mutex<BTreeMap<BrokerKey, Claim>>,
-}
-
-/// A broker's last accepted registration on a connection.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Claim {
-    /// See [`Session::count_write`].
-    pub(super) number: u64,
-    pub(super) id: i64,
-    pub(super) state_version: i64,
-    /// A revision at which the table matched the registration.
-    pub(super) revision: u64,
-    pub(super) digest: u128,
-    pub(super) coverage: Coverage,
-}
-
-/// How many of a broker's topics a registration has confirmed. Nothing on the wire marks one as partial.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Coverage {
-    Unknown,
-    /// The broker has sent the same bytes twice in a row, which it does only with all of its topics.
-    Repeated,
-    /// It listed every topic that the table has for the broker.
-    Complete,
+    claims: Mutex<Claims>,
 }
 
 impl Session {
@@ -144,20 +121,6 @@ impl Session {
         self.closed_by_peer.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn claim(&self, broker: &BrokerKey) -> Option<Claim> {
-        self.claims().get(broker).copied()
-    }
-
-    /// Returns the coverage of the broker's last registration, unless its group has changed since.
-    pub(super) fn coverage(&self, table: &RouteInfo, broker: &BrokerKey) -> Coverage {
-        match self.claim(broker).zip(table.live(broker)) {
-            Some((claim, live)) if table.group_version(&live.broker).index <= claim.revision => {
-                claim.coverage
-            }
-            _ => Coverage::Unknown,
-        }
-    }
-
     pub(super) fn record_ask_to_register(&self) {
         self.is_asked_to_register.store(true, Ordering::Relaxed);
     }
@@ -167,22 +130,13 @@ impl Session {
         self.is_asked_to_register.swap(false, Ordering::Relaxed)
     }
 
-    pub(super) fn record_claim(&self, broker: &BrokerKey, claim: Claim) {
+    pub(super) fn record_claim(&self, broker: &BrokerKey, claim: Claim, tally: Option<Tally>) {
+        // Read under the lock, so that a registration that arrives now is either counted or finds the claim.
         let mut claims = self.claims();
-        if let Some(last) = claims.get_mut(broker) {
-            if last.number < claim.number {
-                *last = claim;
-            }
-        } else if claims.len() < BROKERS_PER_CONNECTION_MAX {
-            claims.insert(broker.clone(), claim);
-        }
+        claims.record(broker, claim, tally, self.write_count.load(Ordering::Relaxed).saturating_sub(1));
     }
 
-    pub(super) fn forget_claim(&self, broker: &BrokerKey) {
-        self.claims().remove(broker);
-    }
-
-    fn claims(&self) -> MutexGuard<'_, BTreeMap<BrokerKey, Claim>> {
+    pub(super) fn claims(&self) -> MutexGuard<'_, Claims> {
         self.claims.lock()
     }
 }

@@ -88,12 +88,12 @@ impl DigestCache {
         self.entries.lock()
     }
 
-    /// Adds a registration that changes nothing at this group version.
+    /// Adds a registration that changes nothing at this group version. Without a digest, only its topics are kept.
     pub(super) fn insert(
         &self,
         table: &RouteInfo,
         broker: &BrokerKey,
-        digest: u128,
+        digest: Option<u128>,
         group_version: Position,
         topics: Option<KnownTopics>,
     ) {
@@ -102,11 +102,13 @@ impl DigestCache {
             entries.retain(|broker, _| table.live(broker).is_some());
         }
         let Entry { digests, topics: last } = entries.entry(broker.clone()).or_default();
-        digests.retain(|known| known.digest != digest);
-        if digests.len() == DIGESTS_PER_BROKER {
-            digests.pop_front();
+        if let Some(digest) = digest {
+            digests.retain(|known| known.digest != digest);
+            if digests.len() == DIGESTS_PER_BROKER {
+                digests.pop_front();
+            }
+            digests.push_back(BodyDigest { digest, group_version });
         }
-        digests.push_back(BodyDigest { digest, group_version });
         if let Some(topics) = topics
             && last.as_ref().is_none_or(|last| last.version <= topics.version)
         {
@@ -130,7 +132,7 @@ mod tests {
     #[test]
     fn different_digest_or_broker_is_a_miss() {
         let cache = DigestCache::default();
-        cache.insert(&RouteInfo::default(), &broker(1), 7, at(3), None);
+        cache.insert(&RouteInfo::default(), &broker(1), Some(7), at(3), None);
         let known = [(1, 7), (1, 8), (2, 7)].map(|(number, digest)| cache.version(&broker(number), digest));
         assert_eq!(known, [Some(at(3)), None, None]);
     }
@@ -139,11 +141,11 @@ mod tests {
     fn recent_digests_are_kept_and_updated_in_place() {
         let cache = DigestCache::default();
         for digest in 0..6 {
-            cache.insert(&RouteInfo::default(), &broker(1), digest, at(3), None);
+            cache.insert(&RouteInfo::default(), &broker(1), Some(digest), at(3), None);
         }
         let contained: Vec<bool> = (0..6).map(|digest| cache.version(&broker(1), digest).is_some()).collect();
         assert_eq!(contained, [false, false, true, true, true, true]);
-        cache.insert(&RouteInfo::default(), &broker(1), 2, at(9), None);
+        cache.insert(&RouteInfo::default(), &broker(1), Some(2), at(9), None);
         assert_eq!(cache.version(&broker(1), 2), Some(at(9)));
         assert_eq!(cache.version(&broker(1), 3), Some(at(3)), "no other digest should be evicted");
     }
@@ -162,7 +164,7 @@ mod tests {
     fn departed_brokers_are_forgotten() {
         let cache = DigestCache::default();
         for n in 0..DEPARTED_MAX * 3 {
-            cache.insert(&RouteInfo::default(), &broker(n), 1, at(1), None);
+            cache.insert(&RouteInfo::default(), &broker(n), Some(1), at(1), None);
         }
         assert!(cache.lock().len() <= DEPARTED_MAX + 1);
     }

@@ -5,7 +5,6 @@
 
 use crate::namesrv::service::late::is_late_registration;
 use crate::namesrv::service::sender::Sender;
-use crate::namesrv::service::session::Coverage;
 use std::cell::LazyCell;
 use storage::command::{
     Basis, DataVersion, MASTER_ID, Name, PERM_READ, PERM_WRITE, QueueConfig, Registration,
@@ -20,17 +19,6 @@ use storage::{Position, RouteInfo};
 pub(super) struct Mismatch {
     /// None of those topics was set after this revision.
     set_by: u64,
-}
-
-/// What to do about a [`Mismatch`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Remedy {
-    /// Propose the [`invalidation`], and compare again.
-    Repair,
-    /// The table may be the newer one. The next registration will tell.
-    Wait,
-    /// The connection has sent two tables under one version. The first counts, as in Java.
-    Ignore,
 }
 
 impl Mismatch {
@@ -57,20 +45,17 @@ impl Mismatch {
         Some(Self { set_by: newest.min(table.group_version(broker).index) })
     }
 
-    pub(super) fn remedy(
+    /// Returns whether the registration is known to be newer than the table. Otherwise the next one will tell.
+    pub(super) fn is_repairable(
         self,
         sender: &Sender,
         table: &RouteInfo,
         key: &BrokerKey,
         sent: &Registration,
-    ) -> Remedy {
-        if sender.session.coverage(table, key) == Coverage::Complete || Bug::LostChangeStaysLost.is_on() {
-            Remedy::Ignore
-        } else if self.set_by > sender.sent_after(key) || is_late_registration(sender, table, sent) {
-            Remedy::Wait
-        } else {
-            Remedy::Repair
-        }
+    ) -> bool {
+        self.set_by <= sender.sent_after(key)
+            && !is_late_registration(sender, table, sent)
+            && !Bug::LostChangeStaysLost.is_on()
     }
 }
 

@@ -20,12 +20,15 @@
 //! - Waiting for the leader's confirmation runs concurrently with the connection's other requests, but
 //!   proposals stay in order.
 //!
-//! `pending` implements these steps, `received` and `parsed` process the body, and `digest_cache` remembers
-//! no-op registrations. A follower lets the leader parse a large body, since both receive the same bytes, and
-//! asks for the result by digest (`leader_digests`). `mismatch` finds topic changes that were lost.
+//! `decision` picks each step, and `pending` executes it. `received` and `parsed` process the body, and
+//! `digest_cache` remembers no-op registrations. A follower lets the leader parse a large body, since both receive
+//! the same bytes, and asks for the result by digest (`leader_digests`). `findings` notices that the table may be
+//! wrong, and `mismatch` repairs topic changes that were lost.
 
 mod conflict_log;
+mod decision;
 mod digest_cache;
+mod findings;
 mod implausible_addresses;
 mod leader_digests;
 mod mismatch;
@@ -37,8 +40,8 @@ mod topic_flapping;
 pub(super) use pending::{Arrival, begin};
 
 use super::proposer::Proposer;
-use super::unlisted::Censuses;
 use crate::controller::Controller;
+use crate::limits::TALLIED_NAMES_MAX;
 use crate::liveness::Liveness;
 use crate::remoting::protocol::registration::RegistrationLimits;
 use crate::security::access::AuditLog;
@@ -50,6 +53,7 @@ use implausible_addresses::ImplausibleAddresses;
 use raft::Node;
 use std::sync::Arc;
 use storage::RouteInfo;
+use tokio::sync::Semaphore;
 use topic_flapping::TopicFlapping;
 
 /// The state shared by all registrations on a node: caches, counters, and handles to Raft and liveness.
@@ -60,7 +64,7 @@ pub(super) struct Registrar {
     limits: RegistrationLimits,
     budgets: Arc<Budgets>,
     digests: Arc<DigestCache>,
-    pub(super) censuses: Arc<Censuses>,
+    tallied_names: Arc<Semaphore>,
     pub(super) counters: Arc<RegistrationCounters>,
     controller: Arc<Controller>,
     audit: Arc<AuditLog>,
@@ -89,7 +93,7 @@ impl Registrar {
             limits,
             budgets,
             digests,
-            censuses: Arc::default(),
+            tallied_names: Arc::new(Semaphore::new(TALLIED_NAMES_MAX)),
             counters: Arc::default(),
             controller,
             audit,

@@ -9,7 +9,7 @@
 //!
 //! The parsed remainder then represents the whole registration, as a difference from the current table.
 
-use super::mismatch::Mismatch;
+use super::findings::Findings;
 use crate::remoting::protocol::Reply;
 use crate::remoting::protocol::registration::{
     Blocks, PartialRegistration, RegistrationHeader, RegistrationLimits, parse_part,
@@ -52,8 +52,7 @@ pub(super) struct Comparison {
     pub(super) version: Position,
     /// The topics to skip next time, if the registration changes nothing.
     pub(super) known_topics: Option<KnownTopics>,
-    /// A difference that `check` ignores. While there is one, the body's digest must not be remembered.
-    pub(super) mismatch: Option<Mismatch>,
+    pub(super) findings: Findings,
 }
 
 impl ParsedRegistration {
@@ -73,9 +72,8 @@ impl ParsedRegistration {
         &self.part.registration
     }
 
-    /// Returns the number of topics in the body, including skipped ones.
-    pub(super) fn topic_count(&self) -> usize {
-        self.part.topic_count()
+    pub(super) fn body(&self) -> &PartialRegistration {
+        &self.part
     }
 
     pub(super) fn is_whole(&self) -> bool {
@@ -93,9 +91,8 @@ impl ParsedRegistration {
         };
         let unchanged = check == RegistrationCheck::Unchanged;
         let known_topics = unchanged.then(|| self.known_topics_at(table, version)).flatten();
-        let is_refused = matches!(check, RegistrationCheck::Refused(_));
-        let mismatch = if is_refused { None } else { Mismatch::find(table, &self.part.registration) };
-        Some(Comparison { check, version, known_topics, mismatch })
+        let findings = Findings::of(table, &self.part, &check);
+        Some(Comparison { check, version, known_topics, findings })
     }
 
     /// Expresses the parsed topics as a difference from `table`.

@@ -1,18 +1,18 @@
 //! Drives one registration from arrival to reply.
 
 use super::Registrar;
-use super::mismatch::{Remedy, invalidation, without_topics};
+use super::decision::{Situation, Step, decide};
+use super::findings::Findings;
 use super::parsed::ParsedRegistration;
 use super::received::ReceivedRegistration;
 use crate::liveness::{RegistrationStatus, Strength};
 use crate::namesrv::event_log::describe_conflict;
 use crate::namesrv::handlers::{ReplyShape, broker, replies};
-use crate::namesrv::service::late::{is_late_registration, is_superseded};
+use crate::namesrv::service::claims::Claim;
 use crate::namesrv::service::proposer::refuse_late;
 use crate::namesrv::service::reader::charged;
 use crate::namesrv::service::sender::Sender;
-use crate::namesrv::service::session::{Claim, Coverage};
-use crate::namesrv::service::unlisted::Ticket;
+use crate::namesrv::service::tally::{Count, Tally};
 use crate::namesrv::service::{Progress, revision_of, with_revision};
 use crate::remoting::protocol::registration::RegistrationHeader;
 use crate::remoting::protocol::{ReadOptions, Reply};
@@ -21,14 +21,11 @@ use crate::security::access::{self, AuditedRequest};
 use bytes::Bytes;
 use raft::RequestError;
 use std::sync::Arc;
-use storage::command::{Change, Name, Registration};
+use storage::command::{Change, MASTER_ID, Name, Registration};
 use storage::outcome::ConflictKind;
-use storage::route_info::RegistrationCheck;
-use storage::{ClusterVersion, Outcome, Position, RouteInfo};
+use storage::route_info::BrokerLiveInfo;
+use storage::{ClusterVersion, Outcome, Position};
 use tokio::time::Instant;
-
-/// How often one registration tries to drop unlisted topics while its group changes.
-const DROP_ATTEMPTS: u32 = 8;
 
 /// A newly received registration.
 pub(in crate::namesrv::service) struct Arrival {
@@ -42,20 +39,22 @@ pub(in crate::namesrv::service) struct Arrival {
 /// Starts processing a registration.
 pub(in crate::namesrv::service) fn begin(registrar: &Arc<Registrar>, arrival: Arrival) -> Progress {
     let Arrival { sender, header, body, options, deadline } = arrival;
-    let received = ReceivedRegistration::new(header, body);
-    let census = received.join_census(registrar, &sender);
+    let mut claims = sender.session.claims();
+    let was_settled = claims.is_settled(&registrar.table(), &header.key);
+    let tally = claims.begin(&header.key, sender.number).filter(|_| header.id == Some(MASTER_ID));
+    drop(claims);
     let pending = PendingRegistration {
         registrar: Arc::clone(registrar),
-        must_parse: sender.session.take_ask_to_register() || census.is_some(),
-        census,
+        must_parse: sender.session.take_ask_to_register() || tally.is_some(),
+        tally: tally.map(Arc::new),
+        may_repair: !was_settled,
         unregister_count: sender.session.unregister_count(),
         sender,
-        received,
+        received: ReceivedRegistration::new(header, body),
         options,
         deadline,
-        is_superseded: false,
-        topic_count: None,
-        remedy: None,
+        conclusion: Conclusion::default(),
+        has_restored_topic: false,
         unknown: None,
     };
     // A large body may have to wait, and may end up with SYSTEM_BUSY. Most brokers send no other heartbeat,
@@ -78,17 +77,27 @@ struct PendingRegistration {
     deadline: Instant,
     /// The number of UNREGISTER requests that preceded the registration on its connection.
     unregister_count: u64,
-    /// The registration is late, but the table already contains all of it.
-    is_superseded: bool,
     /// The node needs to know which topics the body lists, so its digest is not enough.
     must_parse: bool,
-    /// The number of topics in the body, if it was parsed.
-    topic_count: Option<usize>,
-    /// Set if the last comparison found a mismatch.
-    remedy: Option<Remedy>,
-    census: Option<Ticket>,
+    /// The connection's tally, without this registration.
+    tally: Option<Arc<Tally>>,
+    /// A registration repairs at most once, and not if it follows a settled one: of two tables under one version, the
+    /// first counts until the broker repeats the second.
+    may_repair: bool,
+    /// A broker can send an old table under the version that follows a deletion, so this calls for another look.
+    has_restored_topic: bool,
+    conclusion: Conclusion,
     /// Set once a proposal may have taken effect. No later refusal can rule that out.
     unknown: Option<RequestError>,
+}
+
+/// What the last comparison leaves to the connection, if the registration is accepted.
+#[derive(Default)]
+struct Conclusion {
+    findings: Findings,
+    tally: Option<Tally>,
+    /// The registration is late, but the table already contains all of it.
+    is_superseded: bool,
 }
 
 /// The result of reconciling a registration with the table.
@@ -129,21 +138,18 @@ impl PendingRegistration {
         if let Err(reply) = self.received.charge(&self.registrar, self.deadline).await {
             return self.refuse(reply);
         }
-        let parsed = if self.must_parse {
-            self.received.parse_whole(&self.registrar).await
-        } else if let Some(version) = self.received.known_at(&self.registrar) {
+        if !self.must_parse
+            && let Some(version) = self.received.known_at(&self.registrar)
+        {
             // Another node applied it while this copy was waiting for the budget.
             self.received.release_charge();
             self.registrar.counters.known_digest.add_one();
             return self.unchanged(version);
-        } else {
-            self.received.parse(&self.registrar).await
-        };
-        let mut parsed = match parsed {
+        }
+        let mut parsed = match self.received.parse(&self.registrar).await {
             Ok(parsed) => Arc::new(parsed),
             Err(reply) => return self.refuse(reply),
         };
-        self.topic_count = Some(parsed.topic_count());
         self.received.release_charge_if_mostly_skipped(&parsed);
         match self.reconcile(&mut parsed).await {
             Ok(Verdict::Unchanged(version)) => {
@@ -161,113 +167,90 @@ impl PendingRegistration {
         }
     }
 
-    /// Applies what the registration lists, and then drops what its census has found unlisted. If that fails, the
-    /// next registration tries again.
+    /// Compares the registration with the table and executes the resulting step, until one ends it.
     async fn reconcile(&mut self, parsed: &mut Arc<ParsedRegistration>) -> Result<Verdict, Reply> {
-        let Some(ticket) = self.census.take() else { return self.compare_and_propose(parsed).await };
-        let absent = self.received.count(&self.registrar, ticket.clone(), parsed).await;
-        let mut attempts = 0;
-        loop {
-            attempts += 1;
-            let verdict = self.compare_and_propose(parsed).await?;
-            let version = match verdict {
-                Verdict::Unchanged(at) | Verdict::Accepted(at) if !self.is_superseded => at,
-                _ => return Ok(verdict),
-            };
-            if absent.is_empty() || self.sender.session.is_closed_by_peer() {
-                return Ok(verdict);
-            }
-            if self.registrar.table().cluster_version() < ClusterVersion::SEVENTH {
-                ticket.end();
-                return Ok(verdict);
-            }
-            let removal = Box::new(without_topics(parsed.registration(), version, absent.clone()));
-            match self.propose_difference(removal).await {
-                Ok((Outcome::Done { .. }, at)) => {
-                    ticket.end();
-                    return Ok(Verdict::Accepted(at));
-                }
-                // A slave with the same period would be in the way of the next registration too.
-                Ok((Outcome::Conflict { .. }, _)) if attempts < DROP_ATTEMPTS => {}
-                _ => return Ok(verdict),
-            }
-        }
-    }
-
-    /// Proposes the difference from the table, retrying after each conflict or unknown outcome until the deadline.
-    async fn compare_and_propose(&mut self, parsed: &mut Arc<ParsedRegistration>) -> Result<Verdict, Reply> {
-        // A group version observed on the leader after this registration arrived.
         let mut at_leader = None;
-        let mut has_invalidated = false;
         loop {
             let comparison = self.received.compare(&self.registrar, parsed, self.deadline).await?;
-            let version = comparison.version;
-            self.remedy = comparison.mismatch.map(|mismatch| {
-                mismatch.remedy(
-                    &self.sender,
-                    &self.registrar.table(),
-                    self.received.key(),
-                    parsed.registration(),
-                )
-            });
-            if self.remedy == Some(Remedy::Repair) && !has_invalidated {
-                let change = Change::RegisterBroker(invalidation(parsed.registration(), version));
-                has_invalidated = !matches!(self.propose(change).await?, (Outcome::Conflict { .. }, _));
-                continue;
-            }
-            let difference = match comparison.check {
-                // Another copy was applied first.
-                RegistrationCheck::Unchanged if at_leader == Some(version) => {
+            let (version, findings) = (comparison.version, comparison.findings);
+            let Count { tally, unlisted } = self.count(findings, parsed).await?;
+            self.conclusion = Conclusion { findings, tally, is_superseded: false };
+            self.has_restored_topic |= findings.restores_topic;
+            let is_drop_due = !unlisted.is_empty();
+            let step = decide(
+                comparison,
+                Situation {
+                    sender: &self.sender,
+                    key: self.received.key(),
+                    sent: parsed.registration(),
+                    table: &self.registrar.table(),
+                    at_leader,
+                    may_repair: self.may_repair,
+                    unlisted,
+                    has_time: Instant::now() < self.deadline,
+                },
+            );
+            match step {
+                Step::Accept => {
                     self.registrar.counters.unchanged.add_one();
                     return Ok(Verdict::Accepted(version));
                 }
-                RegistrationCheck::Unchanged => return Ok(Verdict::Unchanged(version)),
-                RegistrationCheck::Refused(outcome) if at_leader.is_some() => {
-                    return Ok(Verdict::Refused(outcome));
+                Step::Confirm => return Ok(Verdict::Unchanged(version)),
+                Step::ConfirmSuperseded => {
+                    self.conclusion.is_superseded = true;
+                    return Ok(Verdict::Unchanged(version));
                 }
-                RegistrationCheck::Refused(_) => {
-                    self.catch_up().await?;
-                    at_leader = Some(self.registrar.table().group_version(self.received.broker()));
-                    continue;
+                Step::RefuseLate => {
+                    self.registrar.counters.refused.add_one();
+                    return Err(replies::of_failed_write(&refuse_late(&self.sender)));
                 }
-                RegistrationCheck::Differs(difference) => difference,
-            };
-            // Read after the comparison, so that anything applied later turns the difference into a conflict.
-            let table = self.registrar.table();
-            if is_late_registration(&self.sender, &table, &difference) {
-                // What overtook this registration may be its own copy, which another node proposed.
-                if table.group_version(self.received.broker()) != version && Instant::now() < self.deadline {
-                    continue;
+                Step::Refuse(outcome) => return Ok(Verdict::Refused(outcome)),
+                Step::CatchUp => at_leader = Some(self.catch_up().await?),
+                Step::CompareAgain => {}
+                Step::Invalidate(invalidation) => {
+                    let (outcome, _) = self.propose(Change::RegisterBroker(invalidation)).await?;
+                    self.may_repair = matches!(outcome, Outcome::Conflict { .. });
                 }
-                return self.drop_late(&table, &difference).map(|()| Verdict::Unchanged(version));
-            }
-            drop(table);
-            let sets_all_topics = difference.topics.len() == parsed.registration().topics.len();
-            match self.propose_difference(difference).await? {
-                (Outcome::Conflict { group_version }, _) => {
-                    self.registrar.counters.conflicts.add_one();
-                    at_leader = Some(group_version);
-                }
-                (Outcome::Done { changed }, position) => {
-                    if changed && self.remedy.is_none() {
-                        self.received.remember(&self.registrar, position, parsed, sets_all_topics).await;
-                    }
-                    return Ok(Verdict::Accepted(position));
-                }
-                (outcome, _) => return Ok(Verdict::Refused(outcome)),
+                Step::Apply(difference) => match self.apply(difference, parsed).await? {
+                    (Outcome::Conflict { group_version }, _) => at_leader = Some(group_version),
+                    (Outcome::Done { .. }, position) if is_drop_due => at_leader = Some(position),
+                    (Outcome::Done { .. }, position) => return Ok(Verdict::Accepted(position)),
+                    (outcome, _) => return Ok(Verdict::Refused(outcome)),
+                },
+                Step::Drop(removal) => match self.propose_difference(removal).await {
+                    Ok((Outcome::Conflict { .. }, _)) => {}
+                    Ok((Outcome::Done { changed: true }, position)) => at_leader = Some(position),
+                    // The registration itself can still succeed, and opens a new tally.
+                    _ => self.tally = None,
+                },
             }
         }
     }
 
-    /// Discards a late registration. Succeeds only if the table already contains all of it.
-    fn drop_late(&mut self, table: &RouteInfo, difference: &Registration) -> Result<(), Reply> {
-        let key = self.received.key();
-        if is_superseded(table, key, difference) {
-            self.is_superseded = true;
-            return Ok(());
+    async fn count(&self, findings: Findings, parsed: &Arc<ParsedRegistration>) -> Result<Count, Reply> {
+        if findings.lists_all || (self.tally.is_none() && !findings.lacks_topics) {
+            return Ok(Count::default());
         }
-        self.registrar.counters.refused.add_one();
-        Err(replies::of_failed_write(&refuse_late(&self.sender)))
+        ReceivedRegistration::count(&self.registrar, self.tally.clone(), parsed).await
+    }
+
+    /// Proposes a difference, and remembers the body if that changes the table.
+    async fn apply(
+        &mut self,
+        difference: Box<Registration>,
+        parsed: &Arc<ParsedRegistration>,
+    ) -> Result<(Outcome, Position), Reply> {
+        let sets_all_topics = difference.topics.len() == parsed.registration().topics.len();
+        let (outcome, position) = self.propose_difference(difference).await?;
+        match outcome {
+            Outcome::Conflict { .. } => self.registrar.counters.conflicts.add_one(),
+            Outcome::Done { changed: true } => {
+                let findings = self.conclusion.findings;
+                self.received.remember(&self.registrar, position, parsed, sets_all_topics, findings).await;
+            }
+            _ => {}
+        }
+        Ok((outcome, position))
     }
 
     async fn propose_difference(
@@ -280,10 +263,11 @@ impl PendingRegistration {
             self.registrar.flapping.check(key, &difference);
         }
         self.registrar.counters.differences.add_one();
-        let change = if table.cluster_version() >= ClusterVersion::FOURTH && self.remedy.is_none() {
-            Change::RegisterBrokerWithDigest(difference, self.received.digest())
-        } else {
-            Change::RegisterBroker(difference)
+        let change = match self.received.digest_without_doubt(self.conclusion.findings) {
+            Some(digest) if table.cluster_version() >= ClusterVersion::FOURTH => {
+                Change::RegisterBrokerWithDigest(difference, digest)
+            }
+            _ => Change::RegisterBroker(difference),
         };
         drop(table);
         let proposed = self.propose(change).await;
@@ -305,8 +289,7 @@ impl PendingRegistration {
             Ok(done) => Ok((done.outcome, done.position)),
             Err(error @ RequestError::Unknown(_)) => {
                 self.unknown = Some(error);
-                self.catch_up().await?;
-                let group_version = self.registrar.table().group_version(self.received.broker());
+                let group_version = self.catch_up().await?;
                 Ok((Outcome::Conflict { group_version }, group_version))
             }
             Err(error) => {
@@ -332,7 +315,7 @@ impl PendingRegistration {
         };
         let caught_up = match status {
             RegistrationStatus::Registered { applied, .. } => self.wait_applied(applied).await,
-            RegistrationStatus::NotRegistered => self.catch_up().await,
+            RegistrationStatus::NotRegistered => self.catch_up().await.map(drop),
             RegistrationStatus::NotNow => {
                 self.registrar.counters.no_leader.add_one();
                 Err(Reply::error("no leader confirmed the registration in time"))
@@ -359,18 +342,14 @@ impl PendingRegistration {
             return self
                 .finish(Reply::error("the broker unregistered while its registration was in progress"));
         }
-        self.is_superseded = false;
+        self.conclusion = Conclusion::default();
         self.parse_and_apply().await
     }
 
-    /// Waits until the table includes all acknowledged writes.
-    async fn catch_up(&self) -> Result<(), Reply> {
-        self.registrar
-            .node
-            .read_barrier(self.deadline)
-            .await
-            .map(drop)
-            .map_err(|error| self.read_failed(&error))
+    /// Waits until the table includes all acknowledged writes, and returns the group version.
+    async fn catch_up(&self) -> Result<Position, Reply> {
+        self.registrar.node.read_barrier(self.deadline).await.map_err(|error| self.read_failed(&error))?;
+        Ok(self.registrar.table().group_version(self.received.broker()))
     }
 
     async fn wait_applied(&self, index: u64) -> Result<(), Reply> {
@@ -391,45 +370,40 @@ impl PendingRegistration {
 // Replies, and the counters and logs that go with them.
 impl PendingRegistration {
     /// Replies with success. The table contains the registration at `revision`.
-    fn accept(self, revision: u64) -> Progress {
+    fn accept(mut self, revision: u64) -> Progress {
         if self.registrar.addresses.check(self.received.broker(), &self.received.key().address) {
             self.registrar.counters.implausible_addresses.add_one();
         }
         self.registrar.conflicts.accepted(self.received.key());
         let table = self.registrar.table();
-        let key = self.received.key();
-        if let Some(live) = table.live(key).filter(|_| !self.is_superseded) {
-            let state_version = live.data_version.state_version;
-            let claim = Claim {
-                number: self.sender.number,
-                id: live.id,
-                state_version,
-                revision,
-                digest: self.received.digest(),
-                coverage: self.coverage(&table),
-            };
-            self.sender.session.record_claim(key, claim);
+        if let Some(live) = table.live(self.received.key()).filter(|_| !self.conclusion.is_superseded) {
+            self.record_claim(live, revision);
         }
-        let reply = charged(broker::registered(&table, key), &self.registrar.budgets);
+        let reply = charged(broker::registered(&table, self.received.key()), &self.registrar.budgets);
         let reply = with_revision(reply, self.options, Some(revision));
         self.finish(reply)
     }
 
-    fn coverage(&self, table: &RouteInfo) -> Coverage {
-        let repeated =
-            self.sender.claim(self.received.key()).filter(|last| last.digest == self.received.digest());
-        match self.remedy {
-            Some(Remedy::Repair | Remedy::Wait) => Coverage::Unknown,
-            Some(Remedy::Ignore) => Coverage::Complete,
-            None if self.topic_count >= Some(table.topic_count(self.received.broker())) => Coverage::Complete,
-            None => repeated.map_or(Coverage::Unknown, |last| last.coverage.max(Coverage::Repeated)),
-        }
+    fn record_claim(&mut self, live: &BrokerLiveInfo, revision: u64) {
+        let (key, digest) = (self.received.key(), self.received.digest());
+        let Conclusion { findings, tally, .. } = std::mem::take(&mut self.conclusion);
+        // A broker sends the same bytes twice in a row only with all of its topics.
+        let is_whole = findings.lists_all || self.sender.claim(key).is_some_and(|last| last.digest == digest);
+        let is_settled = is_whole && !findings.leave_doubt() && !self.has_restored_topic;
+        let state_version = live.data_version.state_version;
+        let claim =
+            Claim { number: self.sender.number, id: live.id, state_version, revision, digest, is_settled };
+        // Release the old tally's charge first.
+        self.tally = None;
+        let tally =
+            tally.filter(|_| !is_settled).and_then(|tally| tally.charged(&self.registrar.tallied_names));
+        self.sender.session.record_claim(key, claim, tally);
     }
 
     fn refused_by_table(self, outcome: &Outcome, parsed: &ParsedRegistration) -> Progress {
         if *outcome == Outcome::Outdated {
             let claim = parsed.registration();
-            if claim.id == storage::command::MASTER_ID
+            if claim.id == MASTER_ID
                 && let Some(why) =
                     self.registrar.controller.explain_rejected_master(&claim.broker, &claim.address)
             {

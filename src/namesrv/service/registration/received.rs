@@ -3,11 +3,11 @@
 
 use super::Registrar;
 use super::digest_cache::InProgress;
+use super::findings::Findings;
 use super::leader_digests;
 use super::parsed::{Comparison, KnownTopics, ParsedRegistration};
 use crate::namesrv::service::is_key_too_long;
-use crate::namesrv::service::sender::Sender;
-use crate::namesrv::service::unlisted::Ticket;
+use crate::namesrv::service::tally::{Count, Tally};
 use crate::remoting::protocol::registration::{RegistrationHeader, inflated_bytes};
 use crate::remoting::protocol::{Reply, remarks};
 use crate::util::budget::Charge;
@@ -15,7 +15,7 @@ use bytes::Bytes;
 use raft::util::{Cost, Priority, offload};
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::thread::available_parallelism;
-use storage::command::{MASTER_ID, Name};
+use storage::command::Name;
 use storage::limits::BROKER_KEY_BYTES_MAX;
 use storage::route_info::{BrokerKey, RegistrationCheck};
 use storage::{Position, RouteInfo};
@@ -71,6 +71,11 @@ impl ReceivedRegistration {
         *self.digest.get_or_init(|| self.header.body_digest(&self.body))
     }
 
+    /// Returns the digest, unless it must not be remembered.
+    pub(super) fn digest_without_doubt(&self, findings: Findings) -> Option<u128> {
+        (!findings.leave_doubt()).then(|| self.digest())
+    }
+
     /// Returns the current group version if the digest is recorded as a no-op at that version.
     pub(super) fn known_at(&self, registrar: &Registrar) -> Option<Position> {
         registrar.digests.unchanged_by(&registrar.table(), self.key(), self.digest())
@@ -87,7 +92,7 @@ impl ReceivedRegistration {
         let version = leader_digests::ask(&registrar.node, self.key(), self.digest(), deadline).await?;
         registrar.node.wait_applied(version.index, deadline).await.ok()?;
         let table = registrar.table();
-        registrar.digests.insert(&table, self.key(), self.digest(), version, None);
+        registrar.digests.insert(&table, self.key(), Some(self.digest()), version, None);
         (table.group_version(self.broker()) == version).then_some(version)
     }
 
@@ -170,7 +175,7 @@ impl ReceivedRegistration {
         compute(cost, parse).await?
     }
 
-    pub(super) async fn parse_whole(&self, registrar: &Registrar) -> Result<ParsedRegistration, Reply> {
+    async fn parse_whole(&self, registrar: &Registrar) -> Result<ParsedRegistration, Reply> {
         let header = Arc::clone(&self.header);
         let body = self.body.clone();
         let limits = registrar.limits;
@@ -178,40 +183,15 @@ impl ReceivedRegistration {
         compute(self.parse_cost(), parse).await?
     }
 
-    /// Returns this registration's ticket for a census, which a master's first one on a connection starts.
-    pub(super) fn join_census(&self, registrar: &Registrar, sender: &Sender) -> Option<Ticket> {
-        if self.header.id != Some(MASTER_ID) {
-            return None;
-        }
-        if registrar.censuses.is_abandoned(self.broker()) {
-            registrar.censuses.start(&registrar.table(), &sender.session, self.broker());
-        } else if sender.claim(self.key()).is_none_or(|claim| claim.id != MASTER_ID) {
-            let table = registrar.table();
-            // A body that was just applied, and has as many topics as the table, leaves none unlisted. So a starting
-            // fleet is parsed only once.
-            let is_recent =
-                table.live(self.key()).is_some_and(|live| live.incarnation.index > sender.age.sent_after);
-            let lists_all = || {
-                memchr::memmem::find_iter(&self.body, br#""topicName":"#).count()
-                    >= table.topic_count(self.broker())
-            };
-            if !(is_recent && table.unchanged_by(self.key(), self.digest()).is_some() && lists_all()) {
-                registrar.censuses.start(&table, &sender.session, self.broker());
-            }
-        }
-        registrar.censuses.ticket(&sender.session, self.broker())
-    }
-
-    /// See [`Ticket::count`].
+    /// See [`Tally::count`].
     pub(super) async fn count(
-        &self,
         registrar: &Registrar,
-        ticket: Ticket,
+        open: Option<Arc<Tally>>,
         parsed: &Arc<ParsedRegistration>,
-    ) -> Vec<Name> {
-        let (table, parsed, digest) = (registrar.table(), Arc::clone(parsed), self.digest());
-        let cost = Cost::rows(table.rows_on(self.broker()));
-        compute(cost, move || ticket.count(&table, parsed.registration(), digest)).await.unwrap_or_default()
+    ) -> Result<Count, Reply> {
+        let (table, parsed) = (registrar.table(), Arc::clone(parsed));
+        let cost = Cost::rows(table.rows_on(&parsed.registration().broker) + parsed.body().topic_count());
+        compute(cost, move || Tally::count(open.as_deref(), &table, parsed.body())).await
     }
 
     /// Compares the registration with the table, and caches its digest if it is a no-op. Reparses the body in
@@ -232,10 +212,11 @@ impl ReceivedRegistration {
                 *parsed = Arc::new(self.parse_whole(registrar).await?);
                 continue;
             };
-            if comparison.check == RegistrationCheck::Unchanged && comparison.mismatch.is_none() {
+            if comparison.check == RegistrationCheck::Unchanged {
+                let digest = self.digest_without_doubt(comparison.findings);
                 let table = registrar.table();
                 let topics = comparison.known_topics.take();
-                registrar.digests.insert(&table, self.key(), self.digest(), comparison.version, topics);
+                registrar.digests.insert(&table, self.key(), digest, comparison.version, topics);
             }
             return Ok(comparison);
         }
@@ -249,6 +230,7 @@ impl ReceivedRegistration {
         position: Position,
         parsed: &Arc<ParsedRegistration>,
         sets_all_topics: bool,
+        findings: Findings,
     ) {
         let topics = if sets_all_topics {
             parsed.known_topics(position)
@@ -259,7 +241,13 @@ impl ReceivedRegistration {
             compute(cost, move || sent.known_topics_at(&table, position)).await.ok().flatten()
         };
         let table = registrar.table();
-        registrar.digests.insert(&table, &self.header.key, self.digest(), position, topics);
+        registrar.digests.insert(
+            &table,
+            &self.header.key,
+            self.digest_without_doubt(findings),
+            position,
+            topics,
+        );
     }
 }
 

@@ -37,6 +37,10 @@ impl Blocks {
         self.names.len()
     }
 
+    pub(super) fn name_digests(&self) -> &[u32] {
+        &self.names
+    }
+
     fn names_of(&self, block: usize) -> &[u32] {
         let begin = |block: usize| self.blocks.get(block).map_or(self.names.len(), |b| b.first as usize);
         self.names.get(begin(block)..begin(block + 1)).unwrap_or_default()
@@ -189,8 +193,9 @@ fn bitmap_position(name: u32) -> (usize, u64) {
     ((name as usize >> 6) & 63, 1 << (name & 63))
 }
 
+/// Returns a short hash of a topic name.
 #[allow(clippy::cast_possible_truncation)]
-fn name_digest(name: &Name) -> u32 {
+pub(crate) fn name_digest(name: &Name) -> u32 {
     XxHash3_64::oneshot(name.as_bytes()) as u32
 }
 

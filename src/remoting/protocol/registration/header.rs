@@ -8,6 +8,9 @@ use twox_hash::XxHash3_128;
 
 /// First byte of a zlib stream with the default 32 KiB window. JSON never starts with it.
 const ZLIB_FIRST_BYTE: u8 = 0x78;
+/// Part of every digest. It changes with the rules for which bodies may be remembered, so that a node does not trust
+/// a digest that an older build has stored.
+const DIGEST_RULES: u8 = 2;
 
 /// The header of a registration, parsed once when the request arrives. The body is parsed in later stages,
 /// and only if its digest is new.
@@ -144,6 +147,7 @@ impl<'a> RawFields<'a> {
 
     fn digest(&self, version: i32) -> u128 {
         let mut hash = XxHash3_128::new();
+        hash.write(&[DIGEST_RULES]);
         hash.write(&version.to_le_bytes());
         for text in [
             self.broker,

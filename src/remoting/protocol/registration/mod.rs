@@ -10,6 +10,7 @@ mod header;
 mod plain;
 
 pub use blocks::Blocks;
+pub(crate) use blocks::name_digest;
 pub use header::RegistrationHeader;
 
 use super::{Reply, name_limits, remarks};
@@ -80,6 +81,20 @@ impl PartialRegistration {
     pub fn may_have_skipped(&self, topics: &[Name]) -> bool {
         !self.is_whole()
             && self.blocks.as_ref().is_none_or(|blocks| self.skipped.may_contain(blocks, topics.iter()))
+    }
+
+    /// Returns whether the body may list a topic, parsed or skipped. There are no false negatives.
+    pub(crate) fn may_list(&self, topic: &Name) -> bool {
+        self.registration.topics.binary_search_by(|config| config.topic.cmp(topic)).is_ok()
+            || self.may_have_skipped(std::slice::from_ref(topic))
+    }
+
+    /// Returns the [`name_digest`] of each topic in the body, including skipped ones.
+    pub(crate) fn name_digests(&self) -> Vec<u32> {
+        match &self.blocks {
+            Some(blocks) => blocks.name_digests().to_vec(),
+            None => self.registration.topics.iter().map(|config| name_digest(&config.topic)).collect(),
+        }
     }
 }
 

@@ -3,9 +3,12 @@
 use crate::client::{Broker, Client, bytes_of, request};
 use crate::late_requests::{at, changed, registered, topics, with_queues};
 use crate::nodes::{self, Node, simulated};
+use futures_util::future::join_all;
+use raft_namesrv::wire::RemotingCommand;
 use raft_namesrv::wire::codes::request as code;
 use serde_json::{Value, json};
 use storage::ClusterVersion;
+use storage::route_info::Section;
 
 /// Acts as a broker with `forceRegister=false` until the node is satisfied. Returns the number of registrations.
 async fn register_while_asked(connection: &mut Client, broker: &Broker) -> usize {
@@ -67,7 +70,7 @@ async fn repair_does_not_undo_a_change_that_may_be_newer() {
 async fn wiped_permission_is_no_mismatch_until_the_master_joins_again() {
     let (nodes, broker) = (simulated::cluster(1).await, at("a:1", 0));
     let mut first = registered(&nodes, 0, &broker).await;
-    first.done(&request(code::WIPE_WRITE_PERM_OF_BROKER, &[("brokerName", "b")])).await;
+    first.done(&set_writable("b", false)).await;
     let _second = registered(&nodes, 0, &broker).await;
     assert_eq!(topics(&nodes).await, [(4, 4); 2]);
 
@@ -77,6 +80,51 @@ async fn wiped_permission_is_no_mismatch_until_the_master_joins_again() {
     assert_eq!(topics(&nodes).await, [(4, 4); 2]);
     let _restarted = registered(&nodes, 0, &broker).await;
     assert_eq!(topics(&nodes).await, [(4, 6); 2]);
+}
+
+/// Sets the write permission of a broker name, as `mqadmin` does.
+fn set_writable(broker: &str, writable: bool) -> RemotingCommand {
+    let code = if writable { code::ADD_WRITE_PERM_OF_BROKER } else { code::WIPE_WRITE_PERM_OF_BROKER };
+    request(code, &[("brokerName", broker)])
+}
+
+#[tokio::test(start_paused = true)]
+async fn repair_keeps_a_wiped_permission_at_all_nodes() {
+    let (nodes, broker) = (simulated::cluster(3).await, at("a:1", 0));
+    let mut connections = Vec::new();
+    for node in 0..3 {
+        connections.push(registered(&nodes, node, &broker).await);
+    }
+    let (broker, _lost) = changed(&broker, 0, 2);
+    let (broker, next) = changed(&broker, 1, 16);
+    connections[0].done(&next).await;
+    connections[0].done(&set_writable("b", false)).await;
+    for _ in 0..3 {
+        let full = broker.register();
+        join_all(connections.iter_mut().map(|connection| connection.ask(&full))).await;
+    }
+    assert_eq!(topics(&nodes).await, [(2, 4), (16, 4)]);
+    let revision = nodes::same_revision(&nodes).await;
+    for connection in &mut connections {
+        register_while_asked(connection, &broker).await;
+    }
+    assert_eq!(nodes::same_revision(&nodes).await, revision);
+}
+
+#[tokio::test(start_paused = true)]
+async fn wiped_permission_outlasts_its_record_in_the_history() {
+    let (nodes, broker) = (simulated::cluster(1).await, listing("b b_t0 b_t1", 1));
+    let mut connection = registered(&nodes, 0, &broker).await;
+    let mut other = registered(&nodes, 0, &Broker::new("other", 2)).await;
+    other.done(&set_writable("b", false)).await;
+    let (wiped_at, mut writable) = (nodes[0].revision(), false);
+    let oldest = || nodes[0].running.node.table().history_section(Section::Admin).next().unwrap().at.index;
+    while oldest() <= wiped_at {
+        other.done(&set_writable("other", writable)).await;
+        writable = !writable;
+    }
+    register_while_asked(&mut connection, &broker).await;
+    assert_eq!(topics(&nodes).await, [(4, 4); 2]);
 }
 
 /// Returns master `b` with these topics.

@@ -50,7 +50,12 @@ impl RouteInfo {
     /// Returns the revision after which no record has been evicted from the feed.
     #[must_use]
     pub fn history_complete_after(&self) -> u64 {
-        self.audit.oldest_if_full(AUDIT_RECORDS_MAX, HISTORY_BYTES_MAX).map_or(0, |oldest| oldest.at.index)
+        self.feed_horizon().map_or(0, |oldest| oldest.at.index)
+    }
+
+    /// Returns the oldest record, if older ones may have been evicted.
+    pub(super) fn feed_horizon(&self) -> Option<&AuditRecord> {
+        self.audit.oldest_if_full(AUDIT_RECORDS_MAX, HISTORY_BYTES_MAX)
     }
 
     /// Adds the events of one command to the feed.

@@ -43,6 +43,14 @@ impl RouteInfo {
         horizons.max_by_key(|record| record.at).or_else(|| self.history.iter().min_by_key(|record| record.at))
     }
 
+    /// Returns the position up to which a section may have evicted records, or `None` if it has evicted none.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn history_horizon(&self, section: Section) -> Option<Position> {
+        let oldest = if self.has_history() { self.history.horizon(section) } else { self.feed_horizon() };
+        oldest.map(|record| record.at)
+    }
+
     /// Returns whether a record of a removal after `revision` matches, or may have before it was evicted. Before
     /// cluster version 6 only a match counts, because any starting fleet turns the feed over.
     #[doc(hidden)]

@@ -3,14 +3,12 @@
 //! As in Java, a registration with the stored DataVersion modifies no known topic. If one change is lost and the
 //! next is applied, the table has the broker's current version, so no registration would bring the lost one.
 
+use super::permissions::Excuses;
 use crate::namesrv::service::late::is_late_registration;
 use crate::namesrv::service::sender::Sender;
 use std::cell::LazyCell;
-use storage::command::{
-    Basis, DataVersion, MASTER_ID, Name, PERM_READ, PERM_WRITE, QueueConfig, Registration,
-};
+use storage::command::{Basis, DataVersion, MASTER_ID, Name, Registration};
 use storage::deliberate_bug::Bug;
-use storage::outcome::{Event, PermissionCause};
 use storage::route_info::BrokerKey;
 use storage::{Position, RouteInfo};
 
@@ -28,12 +26,12 @@ impl Mismatch {
         if (sent.id, live.id, live.data_version) != (MASTER_ID, MASTER_ID, sent.data_version) {
             return None;
         }
-        let changes = LazyCell::new(|| permission_changes(table, broker));
+        let excuses = LazyCell::new(|| Excuses::of(table, broker));
         // This rules out most registrations faster than a lookup per topic.
         let topics = if table.holds_topics(sent) { &[][..] } else { &sent.topics };
         let queues = topics.iter().filter(|config| {
             let held = table.queue(&config.topic, broker);
-            held.is_some_and(|held| held != config.queues && !is_explained(&changes, config.queues, held))
+            held.is_some_and(|held| held != config.queues && held != excuses.keep(config.queues, held))
         });
         let mappings = sent.static_infos.iter().filter(|(topic, info)| {
             let held = table.static_topic(topic).and_then(|infos| infos.get(broker));
@@ -59,40 +57,32 @@ impl Mismatch {
     }
 }
 
-/// Returns an operator's changes of write permission since the master joined, newest first. `true` added it.
-fn permission_changes(table: &RouteInfo, name: &Name) -> Vec<bool> {
-    let events = table.history().into_iter().rev().map(|record| &record.event);
-    let since_join = events.take_while(|event| match event {
-        Event::Registration(summary) => {
-            !(summary.joined && summary.id == MASTER_ID && summary.broker == *name)
-        }
-        Event::BrokerRegistered { broker, id: MASTER_ID, .. } => broker != name,
-        _ => true,
-    });
-    let changes = since_join.filter_map(|event| match event {
-        Event::PermissionChanged { broker, writable, why: PermissionCause::Asked, .. } if broker == name => {
-            Some(*writable)
-        }
-        _ => None,
-    });
-    changes.collect()
-}
-
-/// Returns whether those changes can have turned the queues that a broker `sent` into the ones `held`.
-fn is_explained(changes: &[bool], sent: QueueConfig, held: QueueConfig) -> bool {
-    let has = |perm: i32| held == QueueConfig { perm, ..sent };
-    match changes {
-        [] => false,
-        [true, ..] => has(PERM_READ | PERM_WRITE),
-        [false, earlier @ ..] => has(sent.perm & !PERM_WRITE) || has(PERM_READ) && earlier.contains(&true),
-    }
-}
-
 /// Returns a command that only alters the stored version, so that `sent` then overwrites known topics.
 pub(super) fn invalidation(sent: &Registration, group_version: Position) -> Box<Registration> {
-    let timestamp = sent.data_version.timestamp.wrapping_sub(1);
-    let data_version = DataVersion { timestamp, ..sent.data_version };
+    let data_version = invalidated(sent.data_version);
     Box::new(Registration { data_version, ..without_topics(sent, group_version, Vec::new()) })
+}
+
+/// A broker's counter changes with its timestamp, so no broker has both versions.
+fn invalidated(version: DataVersion) -> DataVersion {
+    DataVersion { timestamp: version.timestamp.wrapping_sub(1), ..version }
+}
+
+/// Keeps an operator's permissions in a difference that follows an [`invalidation`]. Any node's copy of the
+/// registration can complete the repair, so this goes by the table alone.
+pub(super) fn keep_permissions(table: &RouteInfo, difference: &mut Registration) {
+    let broker = &difference.broker;
+    let stored = table.registered_at(broker, &difference.address).map(|live| (live.id, live.data_version));
+    if difference.id != MASTER_ID || stored != Some((MASTER_ID, invalidated(difference.data_version))) {
+        return;
+    }
+    let excuses = Excuses::of(table, broker);
+    difference.topics.retain_mut(|config| {
+        table.queue(&config.topic, broker).is_none_or(|held| {
+            config.queues = excuses.keep(config.queues, held);
+            config.queues != held
+        })
+    });
 }
 
 /// Returns a difference that sets none of the topics of `sent`, and drops those in `absent`.

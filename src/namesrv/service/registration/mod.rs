@@ -23,7 +23,7 @@
 //! `decision` picks each step, and `pending` executes it. `received` and `parsed` process the body, and
 //! `digest_cache` remembers no-op registrations. A follower lets the leader parse a large body, since both receive
 //! the same bytes, and asks for the result by digest (`leader_digests`). `findings` notices that the table may be
-//! wrong, and `mismatch` repairs topic changes that were lost.
+//! wrong, and `mismatch` repairs topic changes that were lost, without undoing an operator's `permissions`.
 
 mod conflict_log;
 mod decision;
@@ -34,6 +34,7 @@ mod leader_digests;
 mod mismatch;
 mod parsed;
 mod pending;
+mod permissions;
 mod received;
 mod topic_flapping;
 

@@ -10,6 +10,7 @@
 //! The parsed remainder then represents the whole registration, as a difference from the current table.
 
 use super::findings::Findings;
+use super::mismatch::keep_permissions;
 use crate::remoting::protocol::Reply;
 use crate::remoting::protocol::registration::{
     Blocks, PartialRegistration, RegistrationHeader, RegistrationLimits, parse_part,
@@ -84,11 +85,14 @@ impl ParsedRegistration {
     /// case the body must be parsed in full.
     pub(super) fn compare(&self, table: &RouteInfo) -> Option<Comparison> {
         let version = table.group_version(&self.part.registration.broker);
-        let check = if self.is_whole() {
+        let mut check = if self.is_whole() {
             table.check_registration(&self.part.registration)
         } else {
             table.check_registration(&self.as_difference(table, version)?)
         };
+        if let RegistrationCheck::Differs(difference) = &mut check {
+            keep_permissions(table, difference);
+        }
         let unchanged = check == RegistrationCheck::Unchanged;
         let known_topics = unchanged.then(|| self.known_topics_at(table, version)).flatten();
         let findings = Findings::of(table, &self.part, &check);

@@ -240,7 +240,7 @@ impl PendingRegistration {
         difference: Box<Registration>,
         parsed: &Arc<ParsedRegistration>,
     ) -> Result<(Outcome, Position), Reply> {
-        let sets_all_topics = difference.topics.len() == parsed.registration().topics.len();
+        let sets_all_topics = difference.topics == parsed.registration().topics;
         let (outcome, position) = self.propose_difference(difference).await?;
         match outcome {
             Outcome::Conflict { .. } => self.registrar.counters.conflicts.add_one(),

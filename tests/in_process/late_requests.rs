@@ -386,3 +386,19 @@ async fn topic_registration_is_checked_again_if_it_is_overtaken_on_its_way_to_th
         assert_eq!((broker.next().await.unwrap().code, broker.route("b_t0").await.is_ok()), expected);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn newer_version_does_not_undo_a_topic_registration_that_the_feed_has_dropped() {
+    let (nodes, broker) = ([Node::alone().await], at("a:1", 0));
+    let mut late = registered(&nodes, 0, &broker).await;
+    let mut prompt = registered(&nodes, 0, &broker).await;
+    let (broker, _) = changed(&broker, 1, 16);
+    prompt.done(&with_queues(8)).await;
+    turn_feed_over(&nodes[0], &mut prompt).await;
+    assert_eq!(late.ask(&broker.register()).await.code, 1);
+    assert_eq!(topics(&nodes).await[0], (8, 6));
+
+    turn_feed_over(&nodes[0], &mut prompt).await;
+    late.done(&changed(&broker, 0, 2).0.register()).await;
+    assert_eq!(topics(&nodes).await, [(2, 6), (16, 6)]);
+}

@@ -9,6 +9,7 @@
 //! See `docs/design/registration.md` for the rationale.
 
 use super::sender::{Age, Sender};
+use std::collections::BTreeSet;
 use storage::RouteInfo;
 use storage::command::{Cause, DataVersion, MASTER_ID, Name, RegisterTopic, Registration};
 use storage::deliberate_bug::Bug;
@@ -41,22 +42,14 @@ pub(super) fn is_late_registration(sender: &Sender, table: &RouteInfo, sent: &Re
 /// Returns whether a master's registration would overwrite queues that were set after revision `since`, which follows
 /// its last one. A REGISTER_TOPIC_IN_NAMESRV does that without a version, so even a newer version may predate it.
 fn undoes_single_topic(table: &RouteInfo, sent: &Registration, since: u64) -> bool {
-    let overwrites = |topic: &Name| {
-        let listed = sent
-            .topics
-            .binary_search_by(|config| config.topic.cmp(topic))
-            .ok()
-            .and_then(|at| sent.topics.get(at));
-        listed.is_some_and(|config| table.queue(topic, &sent.broker) != Some(config.queues))
-    };
-    sent.id == MASTER_ID
-        && table.group_version(&sent.broker).index > since
-        && table.audit_after(since).any(|record| match &record.event {
-            Event::TopicNew { topic, broker, .. } | Event::TopicChanged { topic, broker, .. } => {
-                *broker == sent.broker && overwrites(topic)
-            }
-            _ => false,
-        })
+    if sent.id != MASTER_ID || table.group_version(&sent.broker).index <= since {
+        return false;
+    }
+    let changes = TopicChanges::after(table, since, None);
+    sent.topics.iter().any(|config| {
+        changes.may_contain(&config.topic, &sent.broker)
+            && table.queue(&config.topic, &sent.broker) != Some(config.queues)
+    })
 }
 
 /// Returns whether the table already contains everything in a late registration except its version.
@@ -85,32 +78,49 @@ pub(super) fn is_late_topic(sender: &Sender, table: &RouteInfo, sent: &RegisterT
     let Age { sent_after, arrived_after, .. } = sender.age;
     // An admin tool's connection may have been idle for a long time.
     let since = if sender.session.is_from_broker() { sent_after } else { arrived_after };
-    let records: Vec<_> = table.audit_after(since).collect();
-    let is_complete = table.history_complete_after() <= since && !may_lack_topics(&records);
-    let origin = sender.origin();
-    let was_changed = |name: &Name| {
-        if !is_complete {
-            return may_have_changed(table, &sent.topic, name, since);
-        }
-        records.iter().filter(|record| record.origin.peer != origin).any(|record| match &record.event {
-            Event::TopicNew { topic, broker, .. } | Event::TopicChanged { topic, broker, .. } => {
-                *topic == sent.topic && broker == name
-            }
-            _ => false,
-        })
-    };
+    let changes = TopicChanges::after(table, since, Some(&sender.origin()));
     let mut overwritten =
         sent.queues.iter().filter(|(broker, queues)| table.queue(&sent.topic, broker) != Some(*queues));
     sender.session.is_closed_by_peer()
-        || overwritten
-            .any(|(broker, _)| was_deleted(table, &sent.topic, broker, arrived_after) || was_changed(broker))
+        || overwritten.any(|(broker, _)| {
+            was_deleted(table, &sent.topic, broker, arrived_after) || changes.may_contain(&sent.topic, broker)
+        })
 }
 
-/// Returns whether the queues that a topic has on a broker name may have been set after revision `since`. That
-/// advances the versions of both.
-fn may_have_changed(table: &RouteInfo, topic: &str, broker: &str, since: u64) -> bool {
-    table.group_version(broker).index > since
-        && table.topic_row(topic).is_some_and(|row| row.version.index > since && row.queue(broker).is_some())
+/// The queues that may have been set after a revision.
+struct TopicChanges<'a> {
+    table: &'a RouteInfo,
+    since: u64,
+    /// The topics and broker names in the feed, unless it may lack some.
+    recorded: Option<BTreeSet<(&'a str, &'a str)>>,
+}
+
+impl<'a> TopicChanges<'a> {
+    /// Leaves out the changes that are known to come from `own_origin`.
+    fn after(table: &'a RouteInfo, since: u64, own_origin: Option<&Name>) -> Self {
+        let records = (table.history_complete_after() <= since).then(|| table.audit_after(since).collect());
+        let recorded = records.filter(|records: &Vec<_>| !may_lack_topics(records)).map(|records| {
+            let others = records.into_iter().filter(|record| Some(&record.origin.peer) != own_origin);
+            let changes = others.filter_map(|record| match &record.event {
+                Event::TopicNew { topic, broker, .. } | Event::TopicChanged { topic, broker, .. } => {
+                    Some((&**topic, &**broker))
+                }
+                _ => None,
+            });
+            changes.collect()
+        });
+        Self { table, since, recorded }
+    }
+
+    fn may_contain(&self, topic: &str, broker: &str) -> bool {
+        if let Some(recorded) = &self.recorded {
+            return recorded.contains(&(topic, broker));
+        }
+        // A change advances the versions of both.
+        let row = self.table.topic_row(topic).filter(|row| row.queue(broker).is_some());
+        self.table.group_version(broker).index > self.since
+            && row.is_some_and(|row| row.version.index > self.since)
+    }
 }
 
 /// Returns whether adding a topic to a broker name would undo a deletion after revision `since`.

@@ -41,6 +41,12 @@ pub enum Bug {
     LostChangeStaysLost,
     /// The controller takes a member that has restarted for in sync.
     RestartIsTrusted,
+    /// A registration is not repeated after an unknown outcome.
+    UnknownOutcomeIsFinal,
+    /// A connection stays settled although it sends another table under the same version.
+    SecondTableIsIgnored,
+    /// Only a connection's first registration opens a tally.
+    TallyNeedsReconnect,
 }
 
 #[cfg(feature = "test-kit")]

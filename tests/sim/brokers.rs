@@ -88,6 +88,7 @@ struct ProcessState {
     /// The process sends nothing but keeps its connections open.
     hung: AtomicBool,
     version: Mutex<Version>,
+    slow_round: Mutex<Option<SlowRound>>,
     settings: Settings,
     /// The nodes to reconnect to, and whether to open the new connection before closing the old one.
     reconnects: Mutex<BTreeMap<NodeId, bool>>,
@@ -95,6 +96,14 @@ struct ProcessState {
     clock: Clock,
     network: Arc<Network>,
     record: Arc<Record>,
+}
+
+/// A full registration whose topics were copied before a change, and whose version is read after it.
+#[derive(Debug, Clone, Copy)]
+struct SlowRound {
+    at: Moment,
+    copied: Version,
+    encoded: Version,
 }
 
 fn key_of(number: u64, moves: u64, port: u16) -> BrokerKey {
@@ -176,6 +185,7 @@ impl Broker {
                 serial: 0,
                 own_topic: Some(self.processes),
             }),
+            slow_round: Mutex::default(),
             settings,
             reconnects: Mutex::default(),
             connections: AtomicU64::new(0),
@@ -314,10 +324,29 @@ impl Broker {
         for (master, version) in self.masters() {
             let Some(topic) = master.own_topic(version) else { continue };
             state.record.lock().deletions.deleted(&topic, master, version);
-            host.spawn(Arc::clone(state).keep_deleted(topic));
+            host.spawn(Arc::clone(state).delete_at_nodes(topic));
         }
         let mut version = state.version.lock().unwrap();
         *version = Version { serial: version.serial + 1, own_topic: None, ..*version };
+    }
+
+    /// Changes or deletes a topic while a 5.x broker waits for a slow node, between copying its topics and encoding them.
+    pub(crate) fn change_during_registration(&self, deletes: bool, host: &Host) {
+        // Each part of a split registration takes its version with its topics.
+        let Some(Process { state, .. }) = self.process.as_ref().filter(|p| !p.state.settings.splits) else {
+            return;
+        };
+        let copied = *state.version.lock().unwrap();
+        if deletes {
+            self.delete_topic(host);
+        } else {
+            self.change_topic();
+        }
+        let encoded = *state.version.lock().unwrap();
+        for topic in self.masters().filter_map(|(master, _)| master.own_topic(copied)).filter(|_| deletes) {
+            state.record.lock().deletions.listed(&topic, encoded);
+        }
+        *state.slow_round.lock().unwrap() = Some(SlowRound { at: state.clock.now(), copied, encoded });
     }
 
     /// Changes a slave's broker id and increments its state version. Does nothing for a master.

@@ -133,3 +133,21 @@ fn restart_is_trusted() {
         "lacks the acknowledged",
     );
 }
+
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn unknown_outcome_is_final() {
+    assert_caught_by(Bug::UnknownOutcomeIsFinal, 0..SEEDS_MAX, "has a working majority");
+}
+
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn second_table_is_ignored() {
+    assert_caught_by(Bug::SecondTableIsIgnored, 0..SEEDS_MAX, "has the queues");
+}
+
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn tally_needs_reconnect() {
+    assert_caught_by(Bug::TallyNeedsReconnect, 0..SEEDS_MAX, "has the queues");
+}

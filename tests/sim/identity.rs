@@ -69,6 +69,8 @@ impl Version {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Extent {
     Full,
+    /// All topics as they were at this earlier version.
+    Old(Version),
     /// Only the topic that changed last.
     Increment,
     /// `enableSplitRegistration`: the first two topics, and then the rest.
@@ -147,8 +149,9 @@ impl Identity {
     }
 
     fn topics(&self, version: Version, extent: Extent) -> TopicTable {
-        let listed = self.queues(version).into_iter().enumerate().filter(|(index, (name, _))| match extent {
-            Extent::Full => true,
+        let copied = if let Extent::Old(copied) = extent { copied } else { version };
+        let listed = self.queues(copied).into_iter().enumerate().filter(|(index, (name, _))| match extent {
+            Extent::Full | Extent::Old(_) => true,
             Extent::Increment => *name == topic(&self.name, version.changed_topic()),
             Extent::FirstPart => *index < 2,
             Extent::LastPart => *index >= 2,

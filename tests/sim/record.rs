@@ -79,6 +79,8 @@ pub(crate) struct Observations {
     checked: u64,
     pub(crate) removals: u64,
     pub(crate) last_removal: BTreeMap<BrokerKey, Moment>,
+    /// Registrations that failed in consensus: when each was sent, the node, and its remark.
+    pub(crate) failed_registrations: Vec<(Moment, NodeId, String)>,
     pub(crate) applied: u64,
     /// How often each kind of fault, or effect of one, has occurred.
     pub(crate) occurrences: BTreeMap<String, u64>,

@@ -7,6 +7,7 @@ mod links;
 mod maintenance;
 mod membership;
 mod phases;
+mod registrations;
 pub(crate) mod restore;
 mod succession;
 

@@ -48,6 +48,8 @@ struct Session<'a> {
     registered_versions: Vec<Option<Version>>,
     /// When each broker sent the first part of its split registration, if that was acknowledged.
     first_parts: Vec<Option<Moment>>,
+    /// When a registration of each broker was last answered.
+    answered: Vec<Option<Moment>>,
 }
 
 /// A request that awaits its response.
@@ -108,13 +110,14 @@ impl ProcessState {
         RequestKind::Registration(*version, extent)
     }
 
-    /// Deletes a topic at one node after another, for as long as it is routed.
-    pub(super) async fn keep_deleted(self: Arc<Self>, topic: String) {
+    /// Deletes a topic at one node after another, until one acknowledges that.
+    pub(super) async fn delete_at_nodes(self: Arc<Self>, topic: String) {
         let request = RemotingCommand::request(DELETE_TOPIC_IN_NAMESRV, 1).with("topic", &topic);
         loop {
             for node in self.record.nodes() {
-                if self.record.lock().deletions.is_routed(&topic) {
-                    call_once(&self.network, self.clock, node, &request).await;
+                let response = call_once(&self.network, self.clock, node, &request).await;
+                if response.is_some_and(|response| response.code == 0) {
+                    return;
                 }
             }
             sleep(HEARTBEAT_INTERVAL / 4).await;
@@ -151,6 +154,7 @@ impl<'a> Session<'a> {
             in_flight: BTreeMap::new(),
             registered_versions: vec![registered; state.brokers.len()],
             first_parts: vec![None; state.brokers.len()],
+            answered: vec![None; state.brokers.len()],
         }
     }
 
@@ -245,6 +249,13 @@ impl<'a> Session<'a> {
         let Some(beats) = self.beats.checked_sub(self.weak_for).filter(|_| !registering) else {
             return heartbeat;
         };
+        // A round begins only when the previous one has been answered.
+        let slow_round = self.state.slow_round.lock().unwrap().filter(|round| {
+            round.encoded == version && self.answered.iter().all(|at| at.is_some_and(|at| at < round.at))
+        });
+        if let Some(round) = slow_round {
+            return RequestKind::Registration(version, Extent::Old(round.copied));
+        }
         let is_due = beats.is_multiple_of(BEATS_PER_REGISTRATION);
         match self.registered_versions[broker].replace(version).filter(|before| before.state == version.state)
         {
@@ -271,6 +282,7 @@ impl<'a> Session<'a> {
         let key = &broker.key;
         let mut observed = self.state.record.lock();
         if sent.is_registration() {
+            self.answered[sent.broker] = Some(now);
             observed.log(now, || {
                 format!(
                     "node {node} answers {} to {} for {:?} of {:?}",
@@ -279,6 +291,12 @@ impl<'a> Session<'a> {
             });
         }
         if response.code != 0 {
+            // The parts of a split registration overtake each other here, so a retry can be late.
+            let is_excused = self.state.settings.splits || response.field("__ERROR_CODE") == Some("refused");
+            if sent.is_registration() && response.code == 1 && !is_excused {
+                let remark = response.remark.as_deref().unwrap_or_default().to_owned();
+                observed.failed_registrations.push((sent.at, node, remark));
+            }
             return;
         }
         if matches!(sent.kind, RequestKind::SingleTopic(_)) {
@@ -297,6 +315,10 @@ impl<'a> Session<'a> {
                 observed.answered(sent.at, now, node, key);
                 let has_all_topics = match extent {
                     Extent::Full => true,
+                    Extent::Old(_) => {
+                        observed.occurred("old table under a new version");
+                        true
+                    }
                     Extent::Increment => !self.state.settings.splits,
                     Extent::FirstPart => false,
                     Extent::LastPart => {

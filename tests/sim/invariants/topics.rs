@@ -35,7 +35,6 @@ struct Deletion {
     master: BrokerKey,
     /// The counter of the last data version that has the topic.
     last_listed: i64,
-    is_routed: bool,
     /// No request with the topic can pass for a recreation.
     is_final: bool,
 }
@@ -43,17 +42,14 @@ struct Deletion {
 impl Deletions {
     /// Records that a master has deleted a topic that it had up to `version`.
     pub(crate) fn deleted(&mut self, topic: &str, master: &Identity, version: Version) {
-        let deletion = Deletion {
-            master: master.key.clone(),
-            last_listed: version.data().counter,
-            is_routed: true,
-            is_final: false,
-        };
+        let deletion =
+            Deletion { master: master.key.clone(), last_listed: version.data().counter, is_final: false };
         self.topics.insert(topic.to_owned(), deletion);
     }
 
-    pub(crate) fn is_routed(&self, topic: &str) -> bool {
-        self.topics[topic].is_routed
+    /// Records that a master lists a deleted topic under a later version.
+    pub(crate) fn listed(&mut self, topic: &str, version: Version) {
+        self.topics.get_mut(topic).unwrap().last_listed = version.data().counter;
     }
 
     /// The table has forgotten a broker's version, so a registration of any age counts as new.
@@ -72,12 +68,12 @@ impl Deletions {
         }
         self.index = index;
         for (topic, deletion) in &mut self.topics {
-            deletion.is_routed = table.topic_row(topic).is_some();
-            if deletion.is_routed && deletion.is_final {
+            let is_routed = table.topic_row(topic).is_some();
+            if is_routed && deletion.is_final {
                 return Err(format!("the deleted topic {topic} is back at {index}"));
             }
             let counter = table.live(&deletion.master).map(|live| live.data_version.counter);
-            deletion.is_final = !deletion.is_routed && counter >= Some(deletion.last_listed);
+            deletion.is_final = !is_routed && counter >= Some(deletion.last_listed);
         }
         Ok(())
     }

@@ -72,6 +72,17 @@ impl World {
             self.filter_calls_to_the_leader(&mut dice)?;
             self.await_progress("after a leader gave way", limit)?;
         }
+        if dice.chance(25) && can_spare_one {
+            self.change_topics_while_the_leader_hangs()?;
+            self.await_progress("after the leader hung", limit)?;
+        }
+        if dice.chance(25) {
+            for broker in &self.brokers {
+                broker.change_during_registration(dice.chance(50), &self.outside);
+            }
+            self.calm(CALM_FOR)?;
+            self.await_topics("after old tables under new versions", limit)?;
+        }
         if self.has_hanging_broker {
             self.kill_leaders_while_broker_hangs(limit)?;
         }

@@ -22,6 +22,7 @@ use bytes::Bytes;
 use raft::RequestError;
 use std::sync::Arc;
 use storage::command::{Change, MASTER_ID, Name, Registration};
+use storage::deliberate_bug::Bug;
 use storage::outcome::ConflictKind;
 use storage::route_info::BrokerLiveInfo;
 use storage::{ClusterVersion, Outcome, Position};
@@ -228,7 +229,9 @@ impl PendingRegistration {
     }
 
     async fn count(&self, findings: Findings, parsed: &Arc<ParsedRegistration>) -> Result<Count, Reply> {
-        if findings.lists_all || (self.tally.is_none() && !findings.lacks_topics) {
+        let opens = findings.lacks_topics
+            && !(Bug::TallyNeedsReconnect.is_on() && self.sender.claim(self.received.key()).is_some());
+        if findings.lists_all || (self.tally.is_none() && !opens) {
             return Ok(Count::default());
         }
         ReceivedRegistration::count(&self.registrar, self.tally.clone(), parsed).await
@@ -287,7 +290,7 @@ impl PendingRegistration {
         self.heartbeat(Strength::Weak)?;
         match self.registrar.proposer.propose(&self.sender, change, self.deadline).await {
             Ok(done) => Ok((done.outcome, done.position)),
-            Err(error @ RequestError::Unknown(_)) => {
+            Err(error @ RequestError::Unknown(_)) if !Bug::UnknownOutcomeIsFinal.is_on() => {
                 self.unknown = Some(error);
                 let group_version = self.catch_up().await?;
                 Ok((Outcome::Conflict { group_version }, group_version))
@@ -389,7 +392,8 @@ impl PendingRegistration {
         let Conclusion { findings, tally, .. } = std::mem::take(&mut self.conclusion);
         // A broker sends the same bytes twice in a row only with all of its topics.
         let is_whole = findings.lists_all || self.sender.claim(key).is_some_and(|last| last.digest == digest);
-        let is_settled = is_whole && !findings.leave_doubt() && !self.has_restored_topic;
+        let is_settled = (is_whole && !findings.leave_doubt() && !self.has_restored_topic)
+            || (Bug::SecondTableIsIgnored.is_on() && findings.mismatch.is_some() && !self.may_repair);
         let state_version = live.data_version.state_version;
         let claim =
             Claim { number: self.sender.number, id: live.id, state_version, revision, digest, is_settled };

@@ -38,10 +38,8 @@ impl CallRpc {
         }
         let from = &caller.info;
         let is_member = caller.is_member(&self.local);
-        // A node without a cluster knows no members, but the nodes that bootstrap or add it need to send it
-        // this request.
         if let Request::Dial(dial) = &request
-            && (is_member || self.local.directory.cluster_id().is_none())
+            && (is_member || self.may_be_added_by(from))
         {
             return Reply::Dialed { failure: self.addresses.dial(dial).await.err() };
         }
@@ -78,6 +76,14 @@ impl CallRpc {
             }
             _ => wrong_channel(),
         }
+    }
+
+    /// A new node knows no members, but the nodes that bootstrap or add it need it to dial. An interrupted addition can
+    /// leave it with the cluster's id, and without the entry that names it.
+    fn may_be_added_by(&self, caller: &NodeInfo) -> bool {
+        let is_new =
+            self.local.members.load().contact(self.local.id()).is_none() && !self.local.members.is_removed();
+        self.local.directory.cluster_id().is_none_or(|id| is_new && caller.cluster_id == Some(id))
     }
 
     async fn propose(

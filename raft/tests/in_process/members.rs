@@ -1,7 +1,7 @@
 //! Adding, promoting, removing and replacing members.
 
 use crate::common::{Cluster, eventually, in_secs, put};
-use raft::{Member, MemberChange, Node, NodeId, Phase, ProposeError};
+use raft::{Directory, Member, MemberChange, Node, NodeId, Phase, ProposeError};
 use std::time::Duration;
 use storage::ClusterVersion;
 use storage::disk::SpaceLevel;
@@ -60,6 +60,21 @@ async fn learner_is_added_promoted_and_removed() {
     cluster.start(new).await;
     eventually("it learns it again", || cluster.node(new).status().phase == Phase::Removed).await;
     assert_eq!(cluster.node(leader).leadership().borrow().term, term);
+    cluster.stop().await;
+}
+
+/// A leader that is lost while it adds a node can leave it with the cluster's id, but with no entry.
+#[tokio::test(start_paused = true)]
+async fn node_whose_addition_was_interrupted_can_be_added() {
+    let mut cluster = Cluster::started(3, |_| ()).await;
+    let leader = cluster.leader().await;
+    let new = cluster.add_non_member();
+    let cluster_id = cluster.node(leader).status().cluster_id.unwrap();
+    cluster.disks.last().unwrap().directory.save_cluster_id(cluster_id).unwrap();
+    let address = cluster.start(new).await;
+    let join = MemberChange::AddLearner(Member { id: new, address });
+    cluster.node(leader).change_members(join, in_secs(10)).await.unwrap();
+    eventually("it has recovered", || cluster.node(new).status().phase == Phase::Recovered).await;
     cluster.stop().await;
 }
 

@@ -302,7 +302,9 @@ async fn old_table_under_a_new_version_is_repaired() {
         let nodes = simulated::cluster(1).await;
         let mut connection = registered(&nodes, 0, &old).await;
         connection.done(&Broker { counter: new.counter, ..old.clone() }.register()).await;
-        connection.ask(&change).await;
+        if connection.ask(&change).await.code == 0 {
+            assert_eq!(topics(&nodes).await[0], (2, 6), "{change:?} was acknowledged");
+        }
         register_while_asked(&mut connection, &new).await;
         assert_eq!(topics(&nodes).await, [(2, 6), (4, 6)], "after {change:?}");
     }
@@ -329,4 +331,23 @@ async fn deleted_topic_that_an_old_table_brings_back_is_dropped_again() {
     connection.done(&listing("b gone kept", 2).register()).await;
     register_while_asked(&mut connection, &listing("b kept", 2)).await;
     assert_eq!(routed(&nodes).await, "b kept");
+}
+
+#[tokio::test(start_paused = true)]
+async fn tally_counts_the_topics_that_parsing_skips() {
+    let (nodes, mut broker) = (simulated::cluster(3).await, Broker::new("b", 300));
+    broker.topics.extend(listing("b gone", 1).topics);
+    let mut connections = Vec::new();
+    for node in 0..3 {
+        connections.push(registered(&nodes, node, &broker).await);
+    }
+    broker.topics.pop();
+    for round in 0..3 {
+        assert!(routed(&nodes).await.ends_with("gone"));
+        broker = changed(&broker, round, 2).0;
+        let full = broker.register();
+        join_all(connections.iter_mut().map(|connection| connection.done(&full))).await;
+    }
+    assert!(!routed(&nodes).await.ends_with("gone"));
+    assert_eq!(nodes[0].running.node.table().topic_count("b"), 301);
 }

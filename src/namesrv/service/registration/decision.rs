@@ -5,6 +5,7 @@ use super::parsed::Comparison;
 use crate::namesrv::service::late::{is_late_registration, is_superseded};
 use crate::namesrv::service::sender::Sender;
 use storage::command::{Name, Registration};
+use storage::deliberate_bug::Bug;
 use storage::route_info::{BrokerKey, RegistrationCheck};
 use storage::{Outcome, Position, RouteInfo};
 
@@ -17,7 +18,9 @@ pub(super) struct Situation<'a> {
     pub(super) table: &'a RouteInfo,
     /// A group version that the leader had after the registration arrived.
     pub(super) at_leader: Option<Position>,
-    pub(super) may_repair: bool,
+    /// The connection was settled when the registration arrived.
+    pub(super) was_settled: bool,
+    pub(super) has_invalidated: bool,
     /// The topics that a tally has found unlisted.
     pub(super) unlisted: Vec<Name>,
     pub(super) has_time: bool,
@@ -46,9 +49,12 @@ pub(super) enum Step {
 }
 
 pub(super) fn decide(comparison: Comparison, situation: Situation<'_>) -> Step {
-    let Situation { sender, key, sent, table, at_leader, may_repair, unlisted, has_time } = situation;
+    let Situation { sender, key, sent, table, at_leader, was_settled, has_invalidated, unlisted, has_time } =
+        situation;
     let Comparison { check, version, findings, .. } = comparison;
-    if may_repair
+    // Of two tables under one version the first counts, as in Java, until the broker repeats the second.
+    let is_second_table = was_settled && (!findings.is_increment || Bug::SecondTableIsIgnored.is_on());
+    if !(has_invalidated || is_second_table)
         && findings.mismatch.is_some_and(|mismatch| mismatch.is_repairable(sender, table, key, sent))
     {
         return Step::Invalidate(invalidation(sent, version));

@@ -11,7 +11,9 @@ use storage::route_info::RegistrationCheck;
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Findings {
     pub(super) mismatch: Option<Mismatch>,
-    /// The body lists every topic that the table has for its broker.
+    /// The body has a single topic.
+    pub(super) is_increment: bool,
+    /// It lists every topic that the table has for its broker.
     pub(super) lists_all: bool,
     /// It does not, although it marks a round. So the master may have lost topics.
     pub(super) lacks_topics: bool,
@@ -35,6 +37,7 @@ impl Findings {
         let lists_all = body.topic_count() + difference.map_or(0, dropped) >= held + added;
         Self {
             mismatch: Mismatch::find(table, sent),
+            is_increment: body.topic_count() == 1,
             lists_all,
             lacks_topics: !lists_all && marks_round(body),
             restores_topic: set().any(|topic| table.deleted_at(topic) > 0 && is_new(topic)),

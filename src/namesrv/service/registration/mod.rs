@@ -133,3 +133,6 @@ pub struct RegistrationCounters {
     /// Failed because no leader confirmed or committed them in time.
     pub no_leader: Counter,
 }
+
+#[cfg(test)]
+mod tests;

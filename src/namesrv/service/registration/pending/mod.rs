@@ -1,0 +1,222 @@
+//! Drives one registration from arrival to reply.
+
+mod reconcile;
+mod reply;
+
+use super::Registrar;
+use super::findings::Findings;
+use super::received::ReceivedRegistration;
+use crate::liveness::{RegistrationStatus, Strength};
+use crate::namesrv::handlers::replies;
+use crate::namesrv::service::sender::Sender;
+use crate::namesrv::service::tally::Tally;
+use crate::namesrv::service::{Progress, revision_of};
+use crate::remoting::protocol::registration::RegistrationHeader;
+use crate::remoting::protocol::{ReadOptions, Reply};
+use bytes::Bytes;
+use raft::RequestError;
+use reconcile::Verdict;
+use std::sync::Arc;
+use storage::Position;
+use storage::command::MASTER_ID;
+use tokio::time::Instant;
+
+/// A newly received registration.
+pub(in crate::namesrv::service) struct Arrival {
+    pub(in crate::namesrv::service) sender: Sender,
+    pub(in crate::namesrv::service) header: RegistrationHeader,
+    pub(in crate::namesrv::service) body: Bytes,
+    pub(in crate::namesrv::service) options: ReadOptions,
+    pub(in crate::namesrv::service) deadline: Instant,
+}
+
+/// Starts processing a registration.
+pub(in crate::namesrv::service) fn begin(registrar: &Arc<Registrar>, arrival: Arrival) -> Progress {
+    let Arrival { sender, header, body, options, deadline } = arrival;
+    let mut claims = sender.session.claims();
+    let was_settled = claims.is_settled(&registrar.table(), &header.key);
+    let tally = claims.begin(&header.key, sender.number).filter(|_| header.id == Some(MASTER_ID));
+    drop(claims);
+    let pending = PendingRegistration {
+        registrar: Arc::clone(registrar),
+        must_parse: sender.session.take_ask_to_register() || tally.is_some(),
+        tally: tally.map(Arc::new),
+        was_settled,
+        unregister_count: sender.session.unregister_count(),
+        sender,
+        received: ReceivedRegistration::new(header, body),
+        options,
+        deadline,
+        conclusion: Conclusion::default(),
+        has_restored_topic: false,
+        has_changed: false,
+        unknown: None,
+    };
+    // A large body may have to wait, and may end up with SYSTEM_BUSY. Most brokers send no other heartbeat,
+    // and must not expire just because this node is overloaded.
+    if pending.received.is_large()
+        && registrar.table().live(pending.received.key()).is_some()
+        && let Err(busy) = pending.heartbeat(Strength::Weak)
+    {
+        return pending.refuse(busy);
+    }
+    Progress::Ordered(Box::pin(pending.check_digest()))
+}
+
+/// A registration that has not been answered yet.
+struct PendingRegistration {
+    registrar: Arc<Registrar>,
+    sender: Sender,
+    received: ReceivedRegistration,
+    options: ReadOptions,
+    deadline: Instant,
+    /// The number of UNREGISTER requests that preceded the registration on its connection.
+    unregister_count: u64,
+    /// The node needs to know which topics the body lists, so its digest is not enough.
+    must_parse: bool,
+    /// The connection's tally, without this registration.
+    tally: Option<Arc<Tally>>,
+    /// The connection was settled when the registration arrived.
+    was_settled: bool,
+    /// A broker can send an old table under the version that follows a deletion, so this calls for another look.
+    has_restored_topic: bool,
+    conclusion: Conclusion,
+    /// A proposal has changed the table.
+    has_changed: bool,
+    /// Set once a proposal may have taken effect. No later refusal can rule that out.
+    unknown: Option<RequestError>,
+}
+
+/// What the last comparison leaves to the connection, if the registration is accepted.
+#[derive(Default)]
+struct Conclusion {
+    findings: Findings,
+    tally: Option<Tally>,
+    /// The registration is late, but the table already contains all of it.
+    is_superseded: bool,
+}
+
+impl PendingRegistration {
+    /// Takes the fast path if this node or the leader recognizes the body digest as a no-op.
+    async fn check_digest(self) -> Progress {
+        if let Err(reply) = self.received.check_key() {
+            return self.refuse(reply);
+        }
+        if !self.must_parse {
+            if let Some(version) = self.received.known_at(&self.registrar) {
+                self.registrar.counters.known_digest.add_one();
+                return self.unchanged(version);
+            }
+            if let Some(version) = self.received.ask_leader(&self.registrar, self.deadline).await {
+                self.registrar.counters.known_by_leader.add_one();
+                return self.unchanged(version);
+            }
+        }
+        if let Err(reply) = self.received.check_crc() {
+            return self.refuse(reply);
+        }
+        let _in_progress = self.received.begin(&self.registrar);
+        self.parse_and_apply().await
+    }
+
+    /// Parses the registration, and brings the table in line with it.
+    async fn parse_and_apply(mut self) -> Progress {
+        if let Err(reply) = self.received.charge(&self.registrar, self.deadline).await {
+            return self.refuse(reply);
+        }
+        if !self.must_parse
+            && let Some(version) = self.received.known_at(&self.registrar)
+        {
+            // Another node applied it while this copy was waiting for the budget.
+            self.received.release_charge();
+            self.registrar.counters.known_digest.add_one();
+            return self.unchanged(version);
+        }
+        let mut parsed = match self.received.parse(&self.registrar).await {
+            Ok(parsed) => Arc::new(parsed),
+            Err(reply) => return self.refuse(reply),
+        };
+        self.received.release_charge_if_mostly_skipped(&parsed);
+        match self.reconcile(&mut parsed).await {
+            Ok(Verdict::Unchanged(version)) => {
+                self.received.release_charge();
+                self.registrar.counters.unchanged.add_one();
+                self.unchanged(version)
+            }
+            Ok(Verdict::Accepted(position)) => {
+                // Proposing already opened the session, so this cannot fail.
+                let _ = self.heartbeat(Strength::Strong);
+                self.accept(position.index)
+            }
+            Ok(Verdict::Refused(outcome)) => self.refused_by_table(&outcome, &parsed),
+            Err(reply) => self.finish(reply),
+        }
+    }
+
+    /// Treats a no-op registration as a heartbeat, and has the leader confirm that the broker is registered.
+    fn unchanged(self, version: Position) -> Progress {
+        if let Err(busy) = self.heartbeat(Strength::Strong) {
+            return self.refuse(busy);
+        }
+        Progress::Concurrent(Box::pin(self.confirm(version)))
+    }
+
+    async fn confirm(self, version: Position) -> Progress {
+        let status = tokio::select! {
+            biased;
+            status = self.registrar.liveness.confirm(self.received.key(), self.deadline) => status,
+            () = self.registrar.node.leaderless() => RegistrationStatus::NotNow,
+        };
+        let caught_up = match status {
+            RegistrationStatus::Registered { applied, .. } => self.wait_applied(applied).await,
+            RegistrationStatus::NotRegistered => self.catch_up().await.map(drop),
+            RegistrationStatus::NotNow => {
+                self.registrar.counters.no_leader.add_one();
+                Err(Reply::error("no leader confirmed the registration in time"))
+            }
+        };
+        if let Err(reply) = caught_up {
+            return self.finish(reply);
+        }
+        // The registration may need to undo a change applied in the meantime, such as a topic deletion.
+        let table = self.registrar.table();
+        let is_confirmed = matches!(status, RegistrationStatus::Registered { .. })
+            && table.live(self.received.key()).is_some()
+            && table.group_version(self.received.broker()) == version;
+        if is_confirmed {
+            return self.accept(revision_of(&table));
+        }
+        Progress::Ordered(Box::pin(self.start_over()))
+    }
+
+    /// Starts over because the table changed while waiting for the leader.
+    async fn start_over(mut self) -> Progress {
+        // A later UNREGISTER may have been applied by now, and proposing would resurrect a stopped broker.
+        if self.sender.session.unregister_count() != self.unregister_count {
+            return self
+                .finish(Reply::error("the broker unregistered while its registration was in progress"));
+        }
+        self.conclusion = Conclusion::default();
+        self.parse_and_apply().await
+    }
+
+    /// Waits until the table includes all acknowledged writes, and returns the group version.
+    async fn catch_up(&self) -> Result<Position, Reply> {
+        self.registrar.node.read_barrier(self.deadline).await.map_err(|error| self.read_failed(&error))?;
+        Ok(self.registrar.table().group_version(self.received.broker()))
+    }
+
+    async fn wait_applied(&self, index: u64) -> Result<(), Reply> {
+        self.registrar.node.wait_applied(index, self.deadline).await.map_err(|error| self.read_failed(&error))
+    }
+
+    fn read_failed(&self, error: &raft::ReadError) -> Reply {
+        self.registrar.counters.no_leader.add_one();
+        replies::of_read_error(error)
+    }
+
+    fn heartbeat(&self, strength: Strength) -> Result<(), Reply> {
+        let noted = self.registrar.liveness.heartbeat(self.sender.session.id, self.received.key(), strength);
+        noted.map_err(|_| Reply::busy())
+    }
+}

@@ -1,0 +1,106 @@
+//! Ends a registration: its reply, and the claim, counters and logs that go with it.
+
+use super::{Conclusion, PendingRegistration};
+use crate::namesrv::event_log::describe_conflict;
+use crate::namesrv::handlers::{ReplyShape, broker, replies};
+use crate::namesrv::service::claims::Claim;
+use crate::namesrv::service::reader::charged;
+use crate::namesrv::service::registration::parsed::ParsedRegistration;
+use crate::namesrv::service::{Progress, with_revision};
+use crate::remoting::protocol::Reply;
+use crate::remoting::wire::codes::{request, result};
+use crate::security::access::{self, AuditedRequest};
+use storage::Outcome;
+use storage::command::{MASTER_ID, Name};
+use storage::deliberate_bug::Bug;
+use storage::outcome::ConflictKind;
+use storage::route_info::BrokerLiveInfo;
+
+impl PendingRegistration {
+    /// Replies with success. The table contains the registration at `revision`.
+    pub(super) fn accept(mut self, revision: u64) -> Progress {
+        if self.registrar.addresses.check(self.received.broker(), &self.received.key().address) {
+            self.registrar.counters.implausible_addresses.add_one();
+        }
+        if self.has_changed || self.unknown.is_some() {
+            self.audit_change();
+        }
+        self.registrar.conflicts.accepted(self.received.key());
+        let table = self.registrar.table();
+        if let Some(live) = table.live(self.received.key()).filter(|_| !self.conclusion.is_superseded) {
+            self.record_claim(live, revision);
+        }
+        let reply = charged(broker::registered(&table, self.received.key()), &self.registrar.budgets);
+        let reply = with_revision(reply, self.options, Some(revision));
+        self.finish(reply)
+    }
+
+    fn record_claim(&mut self, live: &BrokerLiveInfo, revision: u64) {
+        let (key, digest) = (self.received.key(), self.received.digest());
+        let Conclusion { findings, tally, .. } = std::mem::take(&mut self.conclusion);
+        // A broker sends the same bytes twice in a row only with all of its topics.
+        let is_whole = findings.lists_all || self.sender.claim(key).is_some_and(|last| last.digest == digest);
+        let is_settled = (is_whole && !findings.leave_doubt() && !self.has_restored_topic)
+            || (Bug::SecondTableIsIgnored.is_on() && findings.mismatch.is_some() && self.was_settled);
+        let state_version = live.data_version.state_version;
+        let claim =
+            Claim { number: self.sender.number, id: live.id, state_version, revision, digest, is_settled };
+        // Release the old tally's charge first.
+        self.tally = None;
+        let tally =
+            tally.filter(|_| !is_settled).and_then(|tally| tally.charged(&self.registrar.tallied_names));
+        self.sender.session.record_claim(key, claim, tally);
+    }
+
+    pub(super) fn refused_by_table(self, outcome: &Outcome, parsed: &ParsedRegistration) -> Progress {
+        if *outcome == Outcome::Outdated {
+            let claim = parsed.registration();
+            if claim.id == MASTER_ID
+                && let Some(why) =
+                    self.registrar.controller.explain_rejected_master(&claim.broker, &claim.address)
+            {
+                return self.refuse(Reply::error(why));
+            }
+            self.registrar.counters.outdated.add_one();
+            self.log_holder(parsed.registration().id);
+            let reply = broker::registration_lost(&self.registrar.table());
+            let reply = charged(reply, &self.registrar.budgets);
+            return self.finish(reply);
+        }
+        self.refuse(replies::of_outcome(outcome, ReplyShape::Registration))
+    }
+
+    /// Logs which broker holds the id that this registration failed to claim.
+    fn log_holder(&self, id: i64) {
+        let broker = self.received.broker();
+        let claimant = &self.received.key().address;
+        let table = self.registrar.table();
+        let holder = table.group(broker).and_then(|group| group.address(id)).cloned().unwrap_or_default();
+        if self.registrar.conflicts.lost(self.received.key(), &holder) {
+            let what = describe_conflict(ConflictKind::StateVersion);
+            tracing::warn!(%broker, id, %holder, %claimant, "conflict: {what}");
+        }
+    }
+
+    pub(super) fn refuse(self, reply: Reply) -> Progress {
+        self.registrar.counters.refused.add_one();
+        self.finish(reply)
+    }
+
+    /// Every registration ends here.
+    pub(super) fn finish(self, reply: Reply) -> Progress {
+        self.registrar.proposer.record_answer(&self.sender);
+        let unknown = self.unknown.filter(|_| reply.code != result::SUCCESS);
+        Progress::Done(unknown.map_or(reply, |error| replies::of_failed_write(&error)))
+    }
+
+    /// Audits a successful change, since only this code can tell it from a heartbeat. The server audits
+    /// failures.
+    fn audit_change(&self) {
+        let user = self.sender.user.as_deref().unwrap_or_default();
+        let code = request::REGISTER_BROKER.to_string();
+        let request =
+            AuditedRequest::new(user, Name::clone(&self.sender.session.peer), &code, self.received.broker());
+        self.registrar.audit.record(request, access::Verdict::Allowed, result::SUCCESS, "");
+    }
+}

@@ -101,9 +101,16 @@ struct ProcessState {
 /// A full registration whose topics were copied before a change, and whose version is read after it.
 #[derive(Debug, Clone, Copy)]
 struct SlowRound {
-    at: Moment,
+    copied_at: Moment,
     copied: Version,
     encoded: Version,
+}
+
+impl SlowRound {
+    /// All connections send it at this time. The change waits until then.
+    fn sent_at(self) -> Moment {
+        self.copied_at + HEARTBEAT_INTERVAL
+    }
 }
 
 fn key_of(number: u64, moves: u64, port: u16) -> BrokerKey {
@@ -244,7 +251,6 @@ impl Broker {
         let mut record = state.record.lock();
         let noticed = noticed && record.reachability.disconnects_are_trusted(now);
         for broker in &self.brokers {
-            // A disconnect only counts for a session that has the broker's newest registration.
             let strong = record.living.died(&broker.key).is_some_and(|broker| broker.has_strong_session());
             let kind = match (noticed && strong, closes_connections) {
                 (true, true) if now >= previously_vanished_until => DeathKind::Closed,
@@ -331,7 +337,7 @@ impl Broker {
     }
 
     /// Changes or deletes a topic while a 5.x broker waits for a slow node, between copying its topics and encoding them.
-    pub(crate) fn change_during_registration(&self, deletes: bool, host: &Host) {
+    pub(crate) fn change_during_registration(&self, now: Moment, deletes: bool, host: &Host) {
         // Each part of a split registration takes its version with its topics.
         let Some(Process { state, .. }) = self.process.as_ref().filter(|p| !p.state.settings.splits) else {
             return;
@@ -346,7 +352,7 @@ impl Broker {
         for topic in self.masters().filter_map(|(master, _)| master.own_topic(copied)).filter(|_| deletes) {
             state.record.lock().deletions.listed(&topic, encoded);
         }
-        *state.slow_round.lock().unwrap() = Some(SlowRound { at: state.clock.now(), copied, encoded });
+        *state.slow_round.lock().unwrap() = Some(SlowRound { copied_at: now, copied, encoded });
     }
 
     /// Changes a slave's broker id and increments its state version. Does nothing for a master.

@@ -359,7 +359,7 @@ impl Faults {
             BrokerFault::ChangesTwoTopics => (0..2).for_each(|_| world.brokers[broker].change_topic()),
             BrokerFault::DeletesTopic => world.brokers[broker].delete_topic(&world.outside),
             BrokerFault::SendsOldTable => {
-                world.brokers[broker].change_during_registration(self.dice.chance(50), &world.outside)
+                world.brokers[broker].change_during_registration(now, self.dice.chance(50), &world.outside)
             }
             BrokerFault::Reconnects => world.brokers[broker].reconnect(node, self.dice.chance(50)),
             BrokerFault::ReconnectsToAll => {

@@ -155,6 +155,7 @@ impl Record {
         let now = observed.now;
         observed.log(now, || format!("node {node} exits"));
         observed.reachability.ended(now, node);
+        observed.living.node_ended(node);
         observed.present.remove(&node);
     }
 

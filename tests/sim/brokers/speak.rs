@@ -2,7 +2,7 @@
 //!
 //! Half of the connections start with heartbeats, so their session is weak until the first registration.
 
-use super::{HEARTBEAT_INTERVAL, ProcessState, REQUEST_TIMEOUT};
+use super::{HEARTBEAT_INTERVAL, ProcessState, REQUEST_TIMEOUT, SlowRound};
 use crate::dice::Dice;
 use crate::host::Moment;
 use crate::identity::{Extent, Version};
@@ -182,7 +182,8 @@ impl<'a> Session<'a> {
         loop {
             let now = clock.now();
             if now >= next {
-                next = now + HEARTBEAT_INTERVAL;
+                let slow_round = self.state.slow_round.lock().unwrap().map(SlowRound::sent_at);
+                next = slow_round.filter(|at| *at > now).unwrap_or(now + HEARTBEAT_INTERVAL);
                 if self.state.hung.load(Ordering::Relaxed) {
                     return std::future::pending().await;
                 }
@@ -249,12 +250,16 @@ impl<'a> Session<'a> {
         let Some(beats) = self.beats.checked_sub(self.weak_for).filter(|_| !registering) else {
             return heartbeat;
         };
-        // A round begins only when the previous one has been answered.
-        let slow_round = self.state.slow_round.lock().unwrap().filter(|round| {
-            round.encoded == version && self.answered.iter().all(|at| at.is_some_and(|at| at < round.at))
-        });
-        if let Some(round) = slow_round {
-            return RequestKind::Registration(version, Extent::Old(round.copied));
+        if let Some(round) = self.state.slow_round.lock().unwrap().filter(|round| round.encoded == version) {
+            if self.state.clock.now() < round.sent_at() {
+                return RequestKind::Heartbeat;
+            }
+            // A round begins only when the previous one has been answered.
+            if self.answered.iter().all(|at| at.is_some_and(|at| at < round.copied_at)) {
+                let key = self.state.brokers[broker].key.clone();
+                self.state.record.lock().newest.old_tables.insert((key, version.data().counter));
+                return RequestKind::Registration(version, Extent::Old(round.copied));
+            }
         }
         let is_due = beats.is_multiple_of(BEATS_PER_REGISTRATION);
         match self.registered_versions[broker].replace(version).filter(|before| before.state == version.state)

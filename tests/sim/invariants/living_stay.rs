@@ -56,6 +56,8 @@ pub(crate) struct LiveBroker {
     last_registration: Moment,
     /// The highest counter of an acknowledged data version.
     newest: i64,
+    /// The nodes that have acknowledged that version, and have been up since.
+    newest_at: BTreeSet<NodeId>,
     /// Connections that the broker considers open and has had a response on, and the version that it has last
     /// registered on each.
     sessions: BTreeMap<Connection, Option<Version>>,
@@ -82,6 +84,7 @@ impl LivingStay {
             role_changes: 0,
             last_registration: now,
             newest: 0,
+            newest_at: BTreeSet::new(),
             sessions: BTreeMap::new(),
             covered_since: None,
             uncovered_since: Some(now),
@@ -108,7 +111,12 @@ impl LivingStay {
     ) {
         if let Some(broker) = self.brokers.get_mut(key) {
             broker.registered = true;
-            broker.newest = broker.newest.max(version.data().counter);
+            let counter = version.data().counter;
+            if counter > broker.newest {
+                broker.newest = counter;
+                broker.newest_at.clear();
+            }
+            broker.newest_at.extend((counter == broker.newest).then_some(connection.0));
             broker.last_registration = broker.last_registration.max(sent);
             broker.sessions.insert(connection, Some(version));
         }
@@ -121,6 +129,12 @@ impl LivingStay {
             if broker.sessions.is_empty() {
                 broker.uncovered(now);
             }
+        }
+    }
+
+    pub(crate) fn node_ended(&mut self, node: NodeId) {
+        for broker in self.brokers.values_mut() {
+            broker.newest_at.remove(&node);
         }
     }
 
@@ -200,9 +214,9 @@ impl LivingStay {
 }
 
 impl LiveBroker {
-    /// Whether the broker has registered its newest version on a connection that is still open.
+    /// Whether the broker has registered on a connection that is still open, and a node still knows its last change.
     pub(crate) fn has_strong_session(&self) -> bool {
-        self.sessions.values().flatten().any(|version| version.data().counter == self.newest)
+        self.sessions.values().any(Option::is_some) && !self.newest_at.is_empty()
     }
 
     /// Whether the broker has registered `version` on an open connection to a node other than `node`.

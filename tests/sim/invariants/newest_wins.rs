@@ -4,7 +4,7 @@
 //! counter of its last change. So neither may decrease while the broker stays in the table.
 
 use crate::identity::{Identity, TOPICS, Version, topic};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use storage::RouteInfo;
 use storage::route_info::BrokerKey;
 
@@ -14,6 +14,8 @@ pub(crate) struct NewestWins {
     index: u64,
     /// Each broker's state in that table.
     brokers: BTreeMap<BrokerKey, Registered>,
+    /// The versions that a broker has sent with an old table. A later registration may have to bring their change.
+    pub(crate) old_tables: BTreeSet<(BrokerKey, i64)>,
     /// Acknowledged incremental registrations that were checked.
     pub(crate) increments: u64,
 }
@@ -73,6 +75,9 @@ impl NewestWins {
         broker: &Identity,
         version: Version,
     ) -> Result<(), String> {
+        if self.old_tables.contains(&(broker.key.clone(), version.data().counter)) {
+            return Ok(());
+        }
         let known = self.brokers.get(&broker.key).filter(|known| !known.has_left);
         let number = usize::try_from(version.changed_topic()).unwrap();
         let Some(queues) = known.and_then(|known| known.queues.get(number)) else { return Ok(()) };

@@ -76,11 +76,12 @@ impl World {
             self.change_topics_while_the_leader_hangs()?;
             self.await_progress("after the leader hung", limit)?;
         }
-        if dice.chance(25) {
-            for broker in &self.brokers {
-                broker.change_during_registration(dice.chance(50), &self.outside);
+        if dice.chance(40) {
+            // A slave's change would make the nodes look at its master again.
+            for master in self.brokers.iter().step_by(2) {
+                master.change_during_registration(self.now, dice.chance(30), &self.outside);
             }
-            self.calm(CALM_FOR)?;
+            self.calm(2 * CALM_FOR)?;
             self.await_topics("after old tables under new versions", limit)?;
         }
         if self.has_hanging_broker {

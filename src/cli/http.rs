@@ -14,6 +14,7 @@ use futures_util::future::select_ok;
 use http_body_util::BodyExt;
 use hyper::{Method, StatusCode};
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -96,21 +97,35 @@ pub(crate) async fn locate(address: &str, timeout: Duration) -> Result<Located, 
             locate_from_settings(address, host, default_http, &shown.into_iter().collect(), timeout).await
         }
         // A node that is not ready refuses RocketMQ connections, but still serves HTTP.
-        Err(failure) => match status_at(default_http, timeout.saturating_sub(started.elapsed())).await {
-            Ok(found) if !found.status.ready => Ok(found),
-            // A ready node may reject code 319 or plaintext. A different client port means a different node.
-            Ok(found)
-                if found
-                    .status
-                    .client_address
-                    .as_ref()
-                    .is_some_and(|at| at.ends_with(&format!(":{port}"))) =>
-            {
-                Ok(found)
+        Err(failure) if failure.cause != Some(Cause::WrongPort) => {
+            let left = || timeout.saturating_sub(started.elapsed());
+            match status_at(default_http, left()).await {
+                Ok(found) if may_serve_at(&found, port, left()).await => Ok(found),
+                _ => Err(failure.with(Some(Cause::PortClosed))),
             }
-            _ => Err(failure.with(Some(Cause::PortClosed))),
-        },
+        }
+        Err(failure) => Err(failure),
     }
+}
+
+/// Returns whether the node at the assumed HTTP port can be the one with this RocketMQ port.
+async fn may_serve_at(found: &Located, port: u16, timeout: Duration) -> bool {
+    // A ready node may reject code 319 or plaintext.
+    let is_published =
+        found.status.client_address.as_ref().is_some_and(|at| at.ends_with(&format!(":{port}")));
+    if is_published || found.status.ready {
+        return is_published;
+    }
+    // Older releases do not tell their ports.
+    let settings: Value = api_at(&found.http, Method::GET, "/api/v1/settings", String::new(), timeout)
+        .await
+        .unwrap_or_default();
+    let own = |name: &str| {
+        let setting = settings["node"].as_array()?.iter().find(|setting| setting["name"] == name)?;
+        setting["value"].as_str()?.parse::<u16>().ok()
+    };
+    // Behind a port mapping, the node's own numbers say nothing.
+    own(HTTP_PORT_KEY) != port.checked_add(HTTP_PORT_DISTANCE) || own("listenPort") == Some(port)
 }
 
 /// Locates the HTTP port from a code 319 response. With container port mapping, the reported port may lead to

@@ -3,7 +3,9 @@
 use crate::client::{Client, registration, request};
 use crate::leases::{TIMEOUT, assert_live_broker_stayed, live_broker_on_all_nodes, outlast};
 use crate::partitions::{behind_proxies, partition};
-use crate::process::{Node, all_ready, failure_of, free_address, get, leader, status, stdout_of, until};
+use crate::process::{
+    Node, all_ready, failure_of, free_address, free_default_addresses, get, leader, status, stdout_of, until,
+};
 use raft_namesrv::wire::codes::request as code;
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpStream};
@@ -20,11 +22,15 @@ fn connect_to_first(nodes: [SocketAddr; 2]) -> Client {
 
 /// Starts a node whose cluster never bootstraps, because the other member is not running.
 fn unbootstrapped(dir: &Path, listen: &str) -> Node {
+    unbootstrapped_with_http(dir, listen, "127.0.0.1:0")
+}
+
+fn unbootstrapped_with_http(dir: &Path, listen: &str, http: &str) -> Node {
     let peers = free_address();
     let other = free_address();
     let members = format!("1={peers},2={other}");
     let flags = ["--node-id", "1", "--members", &members, "--listen", listen, "--peer-listen", &peers];
-    let http = ["--http-listen", "127.0.0.1:0"];
+    let http = ["--http-listen", http];
     Node::start_unready(dir, &[&flags[..], &http].concat())
 }
 
@@ -47,6 +53,21 @@ fn clients_fail_over_from_a_node_that_has_not_bootstrapped() {
     let (_, text) = failure_of(&["topics", "-n", &unbootstrapped.at()]);
     assert!(text.contains("not ready") && text.contains("raft-namesrv probe"), "{text}");
     assert_eq!(unbootstrapped.terminate(), 0);
+}
+
+#[test]
+fn command_does_not_take_an_unready_neighbor_for_the_node_that_it_names() {
+    let dir = tempfile::tempdir().unwrap();
+    let [named, assumed] = free_default_addresses();
+    let error = || failure_of(&["status", "--timeout-ms", "20000", "-n", &named]).1;
+    let neighbor = unbootstrapped_with_http(&dir.path().join("1"), &free_address(), &assumed);
+    assert!(error().contains(&format!("cannot connect to {named}")), "{}", error());
+    let other = Node::start(&dir.path().join("2"), &["--http-listen", &named]);
+    assert!(error().contains("is an HTTP port"), "{}", error());
+
+    drop((neighbor, other));
+    let _node = unbootstrapped_with_http(&dir.path().join("3"), &named, &assumed);
+    assert!(error().contains("the cluster is not healthy"), "{}", error());
 }
 
 /// The first node is not listening, but still holds its port.

@@ -436,6 +436,18 @@ pub(crate) fn free_address() -> String {
     }
 }
 
+/// Returns two reserved addresses: a RocketMQ address, and the HTTP address that commands assume for it.
+pub(crate) fn free_default_addresses() -> [String; 2] {
+    let mut blocks = Vec::new();
+    loop {
+        let http = reserve_ports().start;
+        if blocks.contains(&(http - 200)) {
+            return [http - 200, http].map(|port| format!("127.0.0.1:{port}"));
+        }
+        blocks.push(http);
+    }
+}
+
 /// Reserves a block of TCP ports until this process exits. The first port in the block, bound over UDP,
 /// serves as the lock.
 fn reserve_ports() -> Range<u16> {

@@ -1,5 +1,6 @@
 //! The real node on simulated storage and networks, for this project's tests. Not API.
 
+pub use crate::controller::Brokers;
 pub use crate::node::data_directory::{SharedLevel, directory_with_space};
 pub use crate::run::assembly::{Assembled, Parts};
 pub use crate::run::background::Outbox;
@@ -44,7 +45,7 @@ pub async fn undrain(running: &RunningNode) {
     running.undrain("test".into()).await;
 }
 
-/// Runs `controller elect`, as with brokers that do not answer the node's questions.
+/// Runs `controller elect`.
 ///
 /// # Errors
 /// The election was refused, or its outcome is unknown.
@@ -53,7 +54,7 @@ pub async fn elect(running: &RunningNode, broker: &Name, id: Option<i64>, force:
     let result = if force {
         controller.elect(broker, id, force, &operator()).await.map(drop)
     } else {
-        controller.switch_over(broker, id, Duration::ZERO, &operator()).await.map(drop)
+        controller.switch_over(&*running.brokers, broker, id, &operator()).await.map(drop)
     };
     result.map_err(|error| error.to_string())
 }
@@ -78,8 +79,11 @@ pub async fn maintain(
     directive: Directive,
     is_undo: bool,
 ) -> Result<(), String> {
-    let result =
-        running.service.controller.maintain(broker, &Order::new(directive, is_undo), &operator()).await;
+    let result = running
+        .service
+        .controller
+        .maintain(&*running.brokers, broker, Order::new(directive, is_undo), &operator())
+        .await;
     result.map(drop).map_err(|error| error.to_string())
 }
 

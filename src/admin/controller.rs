@@ -4,22 +4,18 @@ use super::api::{
     ControllerView, ElectRequest, GroupResult, ImportRequest, MaintenanceAction, MaintenanceRequest,
 };
 use super::authorize::Operator;
-use super::broker_queries::{self, BrokerSettings};
 use super::error::ApiError;
-use super::fence_probe;
-use crate::controller::{Caller, Error, Maintained, Order};
+use crate::controller::{Caller, Error, Maintained, Manner, Order};
 use crate::node::RunningNode;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::{Extension, Json};
-use futures_util::future::{FutureExt, join};
 use std::time::Duration;
 use storage::command::Name;
 use storage::controller::GroupChange;
 use storage::directives::{Directive, check_reason};
 use storage::limits::NAME_BYTES_MAX;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 
 const TIMEOUT: Duration = Duration::from_millis(2500);
 
@@ -37,49 +33,23 @@ pub(super) async fn elect(
     Json(ElectRequest { broker, id, force, fence, dry_run }): Json<ElectRequest>,
 ) -> Result<Json<GroupResult>, ApiError> {
     let caller = caller(operator, &broker)?;
-    let (controller, fence) = (&running.service.controller, fence && !force);
-    if !fence && !dry_run {
+    let (controller, brokers) = (&running.service.controller, &*running.brokers);
+    let manner = match (force, fence) {
+        (true, _) => Manner::Forced,
+        (false, true) => Manner::Fenced,
+        (false, false) => Manner::Immediate,
+    };
+    if dry_run {
+        let (preview, risk) =
+            controller.preview(brokers, &broker, id, manner, &caller).await.map_err(failed)?;
+        return Ok(Json(GroupResult { broker, change: None, risk, preview: Some(preview) }));
+    }
+    if manner != Manner::Fenced {
         let change = controller.elect(&broker, id, force, &caller).await;
         return result(broker, change);
     }
-    let settings = broker_queries::master_settings(&running, &broker).await;
-    if dry_run {
-        let preview = controller.preview(&broker, id, force, &caller).await.map_err(failed)?;
-        let risk = risk(fence && preview.is_fenceable, settings);
-        return Ok(Json(GroupResult { broker, change: None, risk, preview: Some(preview) }));
-    }
-    let reaction = settings.as_ref().map(|master| master.reaction).unwrap_or_default();
-    let baseline = fence_probe::baseline(&running, &broker).await;
-    let done = CancellationToken::new();
-    let switching = controller.switch_over(&broker, id, reaction, &caller).inspect(|_| done.cancel());
-    let (ended, ()) = join(switching, fence_probe::run(&running, &broker, baseline, &caller, &done)).await;
-    let (change, is_fenced) = ended.map_err(failed)?;
-    let Some(change) = change else { return result(broker, Ok(None)) };
-    if is_fenced {
-        let min_in_sync =
-            broker_queries::master_settings(&running, &broker).await.map_or(1, |winner| winner.min_in_sync);
-        if !controller.await_service(&broker, min_in_sync).await {
-            let why =
-                format!("{change}. It does not accept messages yet; see `raft-namesrv controller status`");
-            return Err(ApiError::refused(StatusCode::CONFLICT, why));
-        }
-    }
-    Ok(Json(GroupResult {
-        broker,
-        change: Some(change.to_string()),
-        risk: risk(is_fenced, settings),
-        preview: None,
-    }))
-}
-
-fn risk(is_fenced: bool, master: Option<BrokerSettings>) -> Option<String> {
-    let why = match master {
-        _ if !is_fenced => "no master is fenced",
-        None => "the master did not tell whether it has allAckInSyncStateSet=true, which the fence needs",
-        Some(master) if master.awaits_whole_set => return None,
-        Some(_) => "the master lacks allAckInSyncStateSet=true, which the fence needs",
-    };
-    Some(format!("acknowledged messages can be lost: {why}"))
+    let (change, risk) = controller.switch_over(brokers, &broker, id, &caller).await.map_err(failed)?;
+    Ok(Json(GroupResult { broker, change: change.map(|change| change.to_string()), risk, preview: None }))
 }
 
 pub(super) async fn import(
@@ -105,15 +75,11 @@ pub(super) async fn maintain(
         (MaintenanceAction::PrepareStop, Some(id)) => Directive::Stop(id),
         _ => return Err(invalid("give an id with exclude and prepareStop, but not with pause".to_owned())),
     };
-    let mut order = Order { reason, is_dry_run: dry_run, ..Order::new(directive, undo) };
-    if matches!(directive, Directive::Stop(_)) && !undo {
-        order.min_in_sync =
-            broker_queries::master_settings(&running, &broker).await.map(|master| master.min_in_sync);
-    }
+    let order = Order { reason, is_dry_run: dry_run, ..Order::new(directive, undo) };
     running
         .service
         .controller
-        .maintain(&broker, &order, &caller(operator, &broker)?)
+        .maintain(&*running.brokers, &broker, order, &caller(operator, &broker)?)
         .await
         .map(Json)
         .map_err(failed)

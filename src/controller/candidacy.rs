@@ -66,7 +66,7 @@ impl Objection {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Target {
     pub(super) master_epoch: i32,
-    offset: i64,
+    pub(super) offset: i64,
 }
 
 impl Target {

@@ -7,7 +7,7 @@ use super::observed::Observed;
 use super::request::SyncStateSet;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use storage::controller::{ControlledGroup, ElectionReason, Fence, GroupChange, GroupPhase};
+use storage::controller::{Candidate, ControlledGroup, ElectionReason, Fence, GroupChange, GroupPhase};
 
 /// Never assigned, and not -1, which a replication connection has before its handshake.
 const ABSENT_MEMBER: i64 = -2;
@@ -85,7 +85,7 @@ impl Progress {
             why
         } else if fence.is_confirmed
             && let Some(target) = self.target(seen, now)
-            && let Some(election) = finish(seen, Some(target))
+            && let Some(election) = finish(seen, target, None)
         {
             return Some(election);
         } else if age < Duration::from_millis(fence.limit_ms) {
@@ -121,10 +121,12 @@ fn obstacle(seen: &Observed<'_>, winner: i64) -> Option<&'static str> {
         .then_some("the group changed")
 }
 
-/// Elects the winner, unless there is an objection. Without a `target`, its offset is not checked.
-pub(super) fn finish(seen: &Observed<'_>, target: Option<Target>) -> Option<Update> {
+/// Elects the winner, unless there is an objection. `reached` is its offset, if it was asked for that.
+pub(super) fn finish(seen: &Observed<'_>, target: Target, reached: Option<i64>) -> Option<Update> {
     let winner = seen.group.notes.fence?.winner;
-    let is_fit = seen.candidates().iter().any(|c| c.id == winner && may_win(seen, c, target).is_ok());
+    let heard = seen.candidates().into_iter().find(|c| c.id == winner)?;
+    let candidate = Candidate { max_offset: reached.unwrap_or(heard.max_offset), ..heard };
+    let is_fit = may_win(seen, &candidate, Some(target)).is_ok();
     (is_fit && obstacle(seen, winner).is_none() && veto(seen, winner).is_ok())
         .then(|| election::elect(seen, winner, ElectionReason::Designated))
 }

@@ -2,12 +2,13 @@
 
 use super::candidacy::{may_win, ranked, veto};
 use super::observed::Observed;
-use super::{Caller, Controller, Error};
+use super::{Brokers, Caller, Controller, Error};
 use serde::{Deserialize, Serialize};
 use storage::command::Name;
 use storage::controller::GroupPhase;
 use storage::directives::{ALL_GROUPS, Directive, SetDirective};
 use storage::{Change, Command, Outcome};
+use tokio::time::Instant;
 
 /// What an operator asks for.
 #[derive(Debug, Clone)]
@@ -24,6 +25,10 @@ pub(crate) struct Order {
 impl Order {
     pub(crate) fn new(directive: Directive, is_undo: bool) -> Self {
         Self { directive, is_undo, reason: None, min_in_sync: None, is_dry_run: false }
+    }
+
+    fn is_stop(&self) -> bool {
+        matches!(self.directive, Directive::Stop(_)) && !self.is_undo
     }
 }
 
@@ -112,18 +117,29 @@ fn spare(seen: &Observed<'_>, id: i64, min_in_sync: Option<usize>) -> Result<Opt
 }
 
 impl Controller {
-    /// Gives or withdraws a directive. Starts over if the group changes meanwhile.
+    /// Gives or withdraws a directive.
     pub(crate) async fn maintain(
         &self,
+        brokers: &dyn Brokers,
         broker: &Name,
-        order: &Order,
+        mut order: Order,
         caller: &Caller<'_>,
     ) -> Result<Maintained, Error> {
-        let needs_survey = matches!(order.directive, Directive::Stop(_)) && !order.is_undo;
+        // A broker that hangs must not use up the caller's time.
+        let time = caller.deadline.saturating_duration_since(Instant::now());
+        if order.is_stop() {
+            order.min_in_sync =
+                self.master_settings(brokers, broker).await.map(|master| master.needed_in_sync);
+        }
+        self.direct(broker, &order, &caller.with_time(time)).await
+    }
+
+    /// Starts over if the group changes meanwhile.
+    async fn direct(&self, broker: &Name, order: &Order, caller: &Caller<'_>) -> Result<Maintained, Error> {
         loop {
             let decide = |seen: &Observed<'_>| (plan(seen, order), None);
             let (result, set) =
-                self.transact(broker, needs_survey, caller, decide).await?.map_err(Error::Refused)?;
+                self.transact(broker, order.is_stop(), caller, decide).await?.map_err(Error::Refused)?;
             let Some(set) = set else { return Ok(result) };
             let change = Change::SetDirective(Box::new(set));
             self.node.table().check_version(&change).map_err(Error::Refused)?;
@@ -141,7 +157,7 @@ impl Controller {
     /// Withdraws the [`Directive::Stop`] of a replica that is starting again.
     pub(super) async fn end_stop(&self, broker: &Name, id: i64, caller: &Caller<'_>) -> Result<(), Error> {
         if self.node.table().directive(broker, Directive::Stop(id)).is_some() {
-            self.maintain(broker, &Order::new(Directive::Stop(id), true), caller).await?;
+            self.direct(broker, &Order::new(Directive::Stop(id), true), caller).await?;
         }
         Ok(())
     }

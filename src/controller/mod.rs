@@ -13,15 +13,19 @@
 //! - `replacement`, `departure`, `candidacy`, `restarts`: whether a master may be replaced, and whether a replica may win.
 //! - `rules`, `election`, `fence`, `recovery`: the decisions, as pure functions.
 //! - `leader`: the leader's task, around the pure `watchdog` and `notifier`.
+//! - `brokers`: the questions to brokers, which `inquiry`, `fence_probe` and `stopping_masters` ask.
 //! - `operations`, `switchover`, `maintenance`, `status`, `alerts`: what operators do and see.
 //!
 //! `docs/design/controller.md` gives the reasons.
 
 mod alerts;
+mod brokers;
 mod candidacy;
 mod departure;
 mod election;
 mod fence;
+mod fence_probe;
+mod inquiry;
 mod leader;
 mod maintenance;
 mod notifier;
@@ -34,18 +38,20 @@ mod request;
 mod restarts;
 mod rules;
 mod status;
+mod stopping_masters;
 mod switchover;
 #[cfg(test)]
 mod tests;
 mod watchdog;
 
 pub(crate) use alerts::{GROUP_ALERTS, Summary};
+pub use brokers::Brokers;
 pub(crate) use maintenance::{Maintained, Order};
 pub(crate) use recovery::ForeignGroup;
 pub(crate) use replies::SyncStateData;
 pub(crate) use request::{GroupRequest, Request, SyncStateSet, is_for_controller};
 pub(crate) use status::GroupStatus;
-pub(crate) use switchover::Preview;
+pub(crate) use switchover::{Manner, Preview};
 
 use crate::limits::QUEUED_NOTICES_MAX;
 use crate::liveness::{Heartbeat, Liveness, SessionId, Survey};
@@ -84,7 +90,7 @@ pub(crate) struct Controller {
     liveness: Liveness,
     runtime: Arc<dyn Runtime>,
     troubles: Mutex<Troubles>,
-    /// The reports to [`Controller::master_closed`] that the leader's task has yet to take.
+    /// The findings of [`Controller::watch_stopping_masters`] that the leader's task has yet to take.
     closed_masters: Mutex<watchdog::MasterTimes>,
     outbox: mpsc::Sender<Notice>,
     /// The other end of `outbox`, until its sender takes it.
@@ -109,6 +115,13 @@ pub(crate) struct Caller<'a> {
     /// Checks the sender's permission again, since the users may have changed.
     pub(crate) is_permitted: &'a (dyn Fn(&RouteInfo) -> bool + Sync),
     pub(crate) deadline: Instant,
+}
+
+impl Caller<'_> {
+    /// Returns the same caller with a new deadline, for the next step of a long command.
+    fn with_time(&self, time: Duration) -> Self {
+        Self { peer: self.peer.clone(), deadline: Instant::now() + time, ..*self }
+    }
 }
 
 /// Why a request has no result.
@@ -186,12 +199,6 @@ impl Controller {
     /// Notes a heartbeat for the controller while it is off.
     pub(crate) fn ignore_heartbeat(&self, broker: Name) {
         self.troubles.lock().ignore(broker, Instant::now());
-    }
-
-    /// Notes that the master of this epoch has closed its ports and its clients' connections.
-    pub(crate) fn master_closed(&self, broker: Name, master_epoch: i32) {
-        let now = self.liveness.local_survey(&[]).in_service;
-        self.closed_masters.lock().insert((broker, master_epoch), now);
     }
 
     /// Handles code 904.

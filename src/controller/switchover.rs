@@ -2,11 +2,13 @@
 //! ends it even if the operator has gone.
 
 use super::candidacy::{Objection, Target, may_win, ranked, veto};
-use super::election::{self, NoElection};
+use super::election::{self, NoElection, Update};
+use super::inquiry::Inquiry;
 use super::observed::Observed;
 use super::operations::explain;
-use super::{Caller, Controller, Error, RETRY_DELAY, fence, recovery};
+use super::{Brokers, Caller, Controller, Error, RETRY_DELAY, fence, recovery};
 use crate::liveness::Survey;
+use futures_util::future::{FutureExt, join};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use storage::RouteInfo;
@@ -14,6 +16,7 @@ use storage::command::Name;
 use storage::controller::{ControlledGroup, ElectionReason, GroupChange};
 use storage::outcome::Event;
 use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
 
 /// The winner catches up before the fence, while sends still flow. This outlasts a long garbage collection.
 const CATCH_UP_WAIT: Duration = Duration::from_secs(5);
@@ -32,9 +35,14 @@ pub(crate) struct Preview {
     pub(crate) objections: Vec<String>,
     /// How far the winner's log is behind the longest.
     pub(crate) bytes_at_risk: Option<i64>,
-    /// Whether there is a master that a fence would stop.
-    #[serde(skip)]
-    pub(crate) is_fenceable: bool,
+}
+
+/// How an operator elects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Manner {
+    Fenced,
+    Immediate,
+    Forced,
 }
 
 /// A winner outside the set is an unclean choice, and the master would never wait for it.
@@ -44,19 +52,45 @@ fn is_fenceable(seen: &Observed<'_>, winner: i64) -> bool {
         && seen.group.sync_state_set.contains(&winner)
 }
 
-fn extended<'a>(caller: &Caller<'a>) -> Caller<'a> {
-    Caller { peer: caller.peer.clone(), deadline: Instant::now() + CATCH_UP_WAIT + ALLOWANCE, ..*caller }
+/// Returns the start of the fence, or the election if there is no master to stop, or `None` if `id` is the master.
+fn begin(
+    seen: &Observed<'_>,
+    id: Option<i64>,
+    target: Option<Target>,
+    inquiry: &Inquiry,
+    unix_ms: u64,
+) -> Result<Option<Update>, String> {
+    let broker = seen.broker;
+    if let Some(winner) = seen.group.notes.fence.map(|running| running.winner) {
+        return Err(format!(
+            "a switchover of {broker} to replica {winner} is in progress; wait for it to end"
+        ));
+    }
+    let elected = match election::designated(seen, id, target) {
+        Ok(elected) => elected,
+        Err(NoElection::MasterStays) => return Ok(None),
+        Err(why) => return Err(explain(why, broker, id, false)),
+    };
+    let Some(winner) = elected.group.master.filter(|id| is_fenceable(seen, *id)) else {
+        return Ok(Some(elected));
+    };
+    let limit = fence::limit(inquiry.settings.map(|master| master.reaction).unwrap_or_default());
+    Ok(Some(fence::start(&seen.group, winner, unix_ms, limit)))
 }
 
 impl Controller {
+    /// Returns what an election would do, and why it would not be lossless.
     pub(crate) async fn preview(
         &self,
+        brokers: &dyn Brokers,
         broker: &Name,
         id: Option<i64>,
-        force: bool,
+        manner: Manner,
         caller: &Caller<'_>,
-    ) -> Result<Preview, Error> {
-        let caller = &extended(caller);
+    ) -> Result<(Preview, Option<String>), Error> {
+        let (is_fenced, force) = (manner == Manner::Fenced, manner == Manner::Forced);
+        let inquiry = if is_fenced { self.inquire(brokers, broker).await } else { Inquiry::default() };
+        let caller = &caller.with_time(CATCH_UP_WAIT + ALLOWANCE);
         let target = self.await_fit_winner(broker, id, caller).await?;
         let describe = |seen: &Observed<'_>| {
             let result = if force {
@@ -84,7 +118,8 @@ impl Controller {
                 .filter_map(|id| seen.newest(*id))
                 .map(|s| s.heartbeat.max_offset)
                 .max();
-            Preview {
+            let is_fenced = is_fenced && winner.is_some_and(|id| is_fenceable(seen, id));
+            let preview = Preview {
                 winner,
                 allowed: refusal.is_none(),
                 objections: refusal
@@ -95,72 +130,55 @@ impl Controller {
                 bytes_at_risk: own
                     .zip(longest)
                     .map(|(own, longest)| longest.saturating_sub(own.max_offset).max(0)),
-                is_fenceable: winner.is_some_and(|id| is_fenceable(seen, id)),
-            }
+            };
+            (preview, inquiry.risk(is_fenced))
         };
         self.transact(broker, true, caller, |seen| (describe(seen), None)).await
     }
 
-    /// Like [`Controller::elect`], but behind a fence if there is a master to stop. Also returns whether there was.
-    /// For `reaction`, see [`fence::limit`].
+    /// Like [`Controller::elect`], but behind a fence if there is a master to stop. Also returns why the switchover
+    /// was not lossless.
     pub(crate) async fn switch_over(
         &self,
+        brokers: &dyn Brokers,
         broker: &Name,
         id: Option<i64>,
-        reaction: Duration,
         caller: &Caller<'_>,
-    ) -> Result<(Option<GroupChange>, bool), Error> {
-        let caller = &extended(caller);
+    ) -> Result<(Option<GroupChange>, Option<String>), Error> {
+        let inquiry = self.inquire(brokers, broker).await;
+        let caller = &caller.with_time(CATCH_UP_WAIT + ALLOWANCE);
         let target = self.await_fit_winner(broker, id, caller).await?;
-        let limit = fence::limit(reaction);
         let decide = |seen: &Observed<'_>| {
-            if let Some(running) = seen.group.notes.fence {
-                return (
-                    Err(format!(
-                        "a switchover of {broker} to replica {} is in progress; wait for it to end",
-                        running.winner
-                    )),
-                    None,
-                );
-            }
-            match election::designated(seen, id, target) {
-                Ok(update) => {
-                    let winner = update.group.master.filter(|id| is_fenceable(seen, *id));
-                    let update = winner
-                        .map_or(update, |id| fence::start(&seen.group, id, self.runtime.unix_ms(), limit));
-                    (Ok(Some(update.clone())), Some(update))
-                }
-                Err(NoElection::MasterStays) => (Ok(None), None),
-                Err(why) => (Err(explain(why, broker, id, false)), None),
-            }
+            let begun = begin(seen, id, target, &inquiry, self.runtime.unix_ms());
+            (begun.clone(), begun.ok().flatten())
         };
-        match self.transact(broker, true, caller, decide).await?.map_err(Error::Refused)? {
-            Some(update) if update.group.notes.fence.is_some() => {
-                Ok((Some(self.await_end(broker, &update.group, limit).await?), true))
-            }
-            update => Ok((update.map(|update| update.change), false)),
-        }
-    }
+        let begun = self.transact(broker, true, caller, decide).await?.map_err(Error::Refused)?;
+        let Some(Update { group, change }) = begun else { return Ok((None, None)) };
+        let Some(fence) = group.notes.fence else { return Ok((Some(change), inquiry.risk(false))) };
 
-    /// Elects the winner of the fence with this set epoch, which the caller has seen reach the fenced master's offset.
-    pub(crate) async fn finish_fence(
-        &self,
-        broker: &Name,
-        set_epoch: i32,
-        caller: &Caller<'_>,
-    ) -> Result<(), Error> {
-        let decide = |seen: &Observed<'_>| {
-            ((), fence::finish(seen, None).filter(|_| seen.group.set_epoch == set_epoch))
+        let done = CancellationToken::new();
+        let ending = self.await_end(broker, &group, Duration::from_millis(fence.limit_ms));
+        let probing = async {
+            if inquiry.baseline == Some(group.set_epoch - 1) {
+                self.probe_fence(brokers, broker, &group, caller, &done).await;
+            }
         };
-        self.transact(broker, true, &extended(caller), decide).await
+        let change = join(ending.inspect(|_| done.cancel()), probing).await.0?;
+        if !self.await_service(brokers, broker).await {
+            let why =
+                format!("{change}. It does not accept messages yet; see `raft-namesrv controller status`");
+            return Err(Error::Refused(why));
+        }
+        Ok((Some(change), inquiry.risk(true)))
     }
 
     /// Waits until the master has taken its role, and has enough replicas in sync to accept messages.
-    pub(crate) async fn await_service(&self, broker: &Name, min_in_sync: usize) -> bool {
+    async fn await_service(&self, brokers: &dyn Brokers, broker: &Name) -> bool {
+        let needed = self.master_settings(brokers, broker).await.map_or(1, |master| master.needed_in_sync);
         let serves = |table: &RouteInfo| {
             let survey = Survey::default();
             let seen = Observed::new(table, broker, &survey);
-            (seen.has_taken_role(seen.group.master?) && seen.group.sync_state_set.len() >= min_in_sync)
+            (seen.has_taken_role(seen.group.master?) && seen.group.sync_state_set.len() >= needed)
                 .then_some(())
         };
         self.await_tables(SERVICE_WAIT, serves).await.is_some()

@@ -2,6 +2,7 @@
 
 use super::Advertised;
 use super::acknowledgments::{Acknowledgments, TroubledGroups, cluster_key};
+use crate::controller::Brokers;
 use crate::liveness::{GuardStatus, Liveness};
 use crate::namesrv::event_log::ConflictCounters;
 use crate::namesrv::min_broker_id::NoticeCounters;
@@ -33,6 +34,7 @@ pub struct RunningNode {
     /// The most recent sample of free disk space.
     pub(crate) disk_free_bytes: watch::Receiver<Option<u64>>,
     pub(crate) credentials: Arc<Credentials>,
+    pub(crate) brokers: Arc<dyn Brokers>,
     pub(crate) snapshots: Arc<dyn Snapshots>,
     pub(crate) runtime: Arc<dyn Runtime>,
     /// Held during a leadership transfer, so that only one successor is chosen.

@@ -3,6 +3,8 @@
 
 use super::background::{BackgroundTasks, Outbox};
 use super::consensus_runtime::ConsensusRuntime;
+use super::tcp_brokers::TcpBrokers;
+use crate::controller::Brokers;
 use crate::limits::BACKUPS_MAX;
 use crate::liveness::{self, Liveness};
 use crate::namesrv::service::Service;
@@ -47,6 +49,8 @@ pub struct Parts<P> {
     pub runtime: Arc<dyn Runtime>,
     /// Takes the notices for brokers. `None` sends them over TCP.
     pub outbox: Option<Outbox>,
+    /// Takes the controller's questions to brokers. `None` sends them over TCP.
+    pub brokers: Option<Arc<dyn Brokers>>,
 }
 
 /// What only a node on a real machine has more than a default of.
@@ -78,8 +82,18 @@ pub(crate) async fn assemble(
     parts: Parts<impl ClientPort>,
     machine: Machine<'_>,
 ) -> Result<Assembled, RunError> {
-    let Parts { log, snapshots, directory, directory_id, network, peer_address, clients, runtime, outbox } =
-        parts;
+    let Parts {
+        log,
+        snapshots,
+        directory,
+        directory_id,
+        network,
+        peer_address,
+        clients,
+        runtime,
+        outbox,
+        brokers,
+    } = parts;
     let liveness::Parts { liveness, messages, expired } =
         Liveness::new(config.liveness.clone(), Arc::clone(&runtime));
     let (messages, questions) = peer_queries::dispatcher(messages);
@@ -105,7 +119,10 @@ pub(crate) async fn assemble(
         config.service.clone(),
     ));
     service.controller.is_advertised.store(!config.advertised.client.is_empty(), Ordering::Relaxed);
+    let over_tcp =
+        TcpBrokers { service: Arc::clone(&service), credentials: Arc::clone(&machine.credentials) };
     let running = RunningNode {
+        brokers: brokers.unwrap_or_else(|| Arc::new(over_tcp)),
         address: clients.address(),
         credentials: machine.credentials,
         peer_address,

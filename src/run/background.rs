@@ -54,13 +54,14 @@ impl BackgroundTasks {
                 config.bootstrap.clone(),
             ),
         );
+        let (controller, brokers) = (Arc::clone(&running.service.controller), Arc::clone(&running.brokers));
+        tasks.spawn("stopping masters", async move { controller.watch_stopping_masters(&*brokers).await });
         // Only the first call returns them, and this is it.
         let Some(mut roles) = running.service.take_role_notices() else { return tasks };
         if let Some(outbox) = outbox {
             tasks.spawn("outbox", outbox(min_broker_ids, roles));
             return tasks;
         }
-        tasks.spawn("stopping masters", super::stopping_masters::watch(running.clone()));
         let roles = stream::poll_fn(move |cx| roles.poll_recv(cx));
         let min_broker_ids = min_broker_id::all_requests(min_broker_ids);
         tasks.spawn_sender("min-broker-id", min_broker_ids, &running.notices, running, config);

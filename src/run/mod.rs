@@ -9,7 +9,7 @@ mod launch;
 mod pod;
 mod publication;
 mod settings_mismatch;
-mod stopping_masters;
+mod tcp_brokers;
 
 pub(crate) use launch::Launch;
 
@@ -149,6 +149,7 @@ async fn start(host: Host, mut config: NodeConfig, listeners: Listeners) -> Resu
         clients: listeners.clients,
         runtime,
         outbox: None,
+        brokers: None,
     };
     let disk_free_bytes = directory.free_bytes.clone();
     let machine = Machine { credentials, http_address, disk_free_bytes, consensus: &consensus };

@@ -4,12 +4,14 @@
 //! - `sends`, `replication`: how messages are accepted, copied and acknowledged.
 //! - `migration`: groups that come from another controller.
 //! - `link`, `protocol`: its connections to the nodes, and its requests to the controller.
+//! - `questions`: its answers to the controller.
 //! - `faults`: what happens to replicas during the fault phase.
 
 mod faults;
 mod link;
 mod migration;
 mod protocol;
+mod questions;
 mod replication;
 mod sends;
 mod sets;
@@ -17,6 +19,7 @@ mod state;
 mod store;
 
 pub(crate) use faults::{ReplicaFault, ReplicaFaults};
+pub(crate) use questions::Questions;
 pub(crate) use state::{State, View};
 
 use crate::dice::Dice;
@@ -146,7 +149,8 @@ impl Groups {
             cut_until: BTreeMap::new(),
         };
         let members = names.iter().zip(sizes).flat_map(|(name, size)| std::iter::repeat_n(name, *size));
-        let replicas = members.zip(FIRST_HOST_ID..).map(replica).collect();
+        let replicas: Vec<_> = members.zip(FIRST_HOST_ID..).map(replica).collect();
+        record.lock().replicas = replicas.iter().map(|replica| Arc::downgrade(&replica.shared)).collect();
         let lost_notices_percent = dice.pick(&[0, 0, 30, 90, 100]).unwrap();
         Self { dice, names, replicas, timeout, lost_notices_percent, next_replication: Moment::ZERO }
     }

@@ -1,6 +1,6 @@
 //! The real node on a simulated host, started and stopped as in the program.
 
-use crate::controlled::{RoleNotice, has_controller};
+use crate::controlled::{Questions, RoleNotice, has_controller};
 use crate::dice::{Dice, SeededRuntime};
 use crate::disk::Disk;
 use crate::host::{Clock, Host, Moment, STEP};
@@ -360,6 +360,7 @@ impl Starting {
             clients: SimPort { network, host_id, clock },
             runtime: Arc::clone(&self.runtime),
             outbox: Some(self.outbox()),
+            brokers: Some(Arc::new(Questions::new(host_id, &self.record, self.setup.seed))),
         };
         assemble(&self.config(), parts)
             .await

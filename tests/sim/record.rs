@@ -2,7 +2,7 @@
 //! and the responses that clients received. Invariants are checked on every event, and the first violation
 //! ends the run.
 
-use crate::controlled::RoleNotice;
+use crate::controlled::{RoleNotice, Shared};
 use crate::dice::Dice;
 use crate::elections::Elections;
 use crate::host::{Clock, Moment};
@@ -26,7 +26,7 @@ use crate::reachability::Reachability;
 use raft::{AppliedEntry, NodeId};
 use raft_namesrv::min_broker_id::MinBrokerIdNotice;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 use storage::command::Cause;
 use storage::outcome::{Event, RemovedBy};
@@ -71,6 +71,8 @@ pub(crate) struct Observations {
     master_route: MasterRoute,
     pub(crate) in_sync: InSync,
     pub(crate) healthy: HealthyMaster,
+    /// The replicas, for the nodes' questions.
+    pub(crate) replicas: Vec<Weak<Shared>>,
     /// The controller's notices that have not been sent yet.
     pub(crate) role_notices: Vec<RoleNotice>,
     /// The brokers in the table of each running node.

@@ -112,6 +112,7 @@ impl Host {
             clients,
             runtime: self.runtime.clone(),
             outbox: None,
+            brokers: None,
         }
     }
 }

@@ -1,0 +1,67 @@
+//! The controller's questions to brokers. Each returns `None` if the broker refuses it or does not answer in time.
+
+use crate::remoting::wire::RemotingCommand;
+use crate::remoting::wire::codes::result::SUCCESS;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use serde_json::Value;
+use std::time::Duration;
+
+const GET_BROKER_CONFIG: i32 = 26;
+const GET_BROKER_HA_STATUS: i32 = 907;
+const GET_BROKER_EPOCH_CACHE: i32 = 1007;
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How a node reaches brokers. The caller sets the time limits.
+pub trait Brokers: Send + Sync {
+    /// Returns the response to a request, or `None` if the connection fails.
+    fn call<'a>(
+        &'a self,
+        address: &'a str,
+        request: RemotingCommand,
+    ) -> BoxFuture<'a, Option<RemotingCommand>>;
+
+    /// Waits until a broker has closed its clients' connections and its ports. Returns `false` if that cannot be seen.
+    fn until_closed<'a>(&'a self, address: &'a str) -> BoxFuture<'a, bool>;
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct BrokerSettings {
+    /// `allAckInSyncStateSet`.
+    pub(super) awaits_whole_set: bool,
+    /// `minInSyncReplicas`.
+    pub(super) needed_in_sync: usize,
+    /// `syncBrokerMetadataPeriod` plus `checkSyncStateSetPeriod`.
+    pub(super) reaction: Duration,
+}
+
+pub(super) async fn settings(brokers: &dyn Brokers, address: &str) -> Option<BrokerSettings> {
+    let body = ask(brokers, address, GET_BROKER_CONFIG).await?;
+    let text = String::from_utf8_lossy(&body);
+    let value =
+        |key: &str| text.lines().find_map(|line| Some(line.strip_prefix(key)?.strip_prefix('=')?.trim()));
+    let period = |key| Duration::from_millis(value(key).and_then(|text| text.parse().ok()).unwrap_or(0));
+    Some(BrokerSettings {
+        reaction: period("syncBrokerMetadataPeriod") + period("checkSyncStateSetPeriod"),
+        awaits_whole_set: value("allAckInSyncStateSet")?.eq_ignore_ascii_case("true"),
+        needed_in_sync: value("minInSyncReplicas")?.parse().ok()?,
+    })
+}
+
+/// Returns the size of a master's own copy of the SyncStateSet.
+pub(super) async fn set_size(brokers: &dyn Brokers, address: &str) -> Option<usize> {
+    let status: Value = serde_json::from_slice(&ask(brokers, address, GET_BROKER_HA_STATUS).await?).ok()?;
+    let slaves = status["inSyncSlaveNums"].as_u64().filter(|_| status["master"] == true)?;
+    usize::try_from(slaves).ok()?.checked_add(1)
+}
+
+pub(super) async fn max_offset(brokers: &dyn Brokers, address: &str) -> Option<i64> {
+    serde_json::from_slice::<Value>(&ask(brokers, address, GET_BROKER_EPOCH_CACHE).await?).ok()?["maxOffset"]
+        .as_i64()
+}
+
+async fn ask(brokers: &dyn Brokers, address: &str, code: i32) -> Option<Bytes> {
+    let call = brokers.call(address, RemotingCommand::request(code, 1));
+    let response = tokio::time::timeout(TIMEOUT, call).await.ok()??;
+    (response.code == SUCCESS).then_some(response.body)
+}

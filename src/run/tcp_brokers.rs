@@ -1,0 +1,56 @@
+//! Carries the controller's questions to brokers over TCP, with the TLS settings and keys of notices.
+
+use crate::controller::Brokers;
+use crate::namesrv::service::Service;
+use crate::node::client::{Connection, Identity};
+use crate::remoting::wire::RemotingCommand;
+use crate::security::credentials::Credentials;
+use crate::util::dns;
+use futures_util::future::BoxFuture;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
+use tokio::time::sleep;
+
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// A broker also takes sends this far below its port.
+const VIP_PORT_OFFSET: u16 = 2;
+
+pub(super) struct TcpBrokers {
+    pub(super) service: Arc<Service>,
+    pub(super) credentials: Arc<Credentials>,
+}
+
+impl Brokers for TcpBrokers {
+    fn call<'a>(
+        &'a self,
+        address: &'a str,
+        request: RemotingCommand,
+    ) -> BoxFuture<'a, Option<RemotingCommand>> {
+        let identity = Identity::anonymous(self.credentials.notices.as_ref().map(|tls| tls.load_full()));
+        let request = self.service.sign_for(address, request);
+        Box::pin(async move { Connection::open(address, &identity).await.ok()?.call(&request).await.ok() })
+    }
+
+    fn until_closed<'a>(&'a self, address: &'a str) -> BoxFuture<'a, bool> {
+        Box::pin(async move { until_closed(address).await.is_some() })
+    }
+}
+
+/// A closed port alone proves nothing: in a BrokerContainer, the connections outlive it.
+async fn until_closed(address: &str) -> Option<()> {
+    let mut stream = dns::connect(address).await.ok()?;
+    let main = stream.peer_addr().ok()?;
+    // A reset can mean that the port closed before this connection was accepted.
+    stream.read(&mut [0]).await.ok().filter(|bytes| *bytes == 0)?;
+    for port in [main, SocketAddr::new(main.ip(), main.port().checked_sub(VIP_PORT_OFFSET)?)] {
+        while !TcpStream::connect(port).await.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
+        {
+            sleep(RETRY_DELAY).await;
+        }
+    }
+    Some(())
+}

@@ -1,0 +1,105 @@
+//! How replicas answer a node's questions. A question and its answer can each be late, or be held by a partition.
+
+use super::{Settings, Shared, State};
+use crate::dice::Dice;
+use crate::record::Record;
+use futures_util::future::BoxFuture;
+use raft::NodeId;
+use raft_namesrv::test_kit::Brokers;
+use raft_namesrv::wire::RemotingCommand;
+use serde_json::json;
+use std::sync::{Arc, Mutex, Weak};
+use tokio::time::sleep;
+
+/// One node's way to the replicas.
+pub(crate) struct Questions {
+    node: NodeId,
+    record: Arc<Record>,
+    dice: Mutex<Dice>,
+    /// The replicas refuse all questions, as with ACL 1.0.
+    are_refused: bool,
+}
+
+impl Questions {
+    pub(crate) fn new(node: NodeId, record: &Arc<Record>, seed: u64) -> Self {
+        let are_refused = Dice::of(seed, "refused questions", 0).chance(25);
+        Self {
+            node,
+            record: Arc::clone(record),
+            dice: Mutex::new(Dice::of(seed, "questions", node)),
+            are_refused,
+        }
+    }
+
+    async fn connect(&self, address: &str) -> Option<Arc<Shared>> {
+        let replica =
+            self.record.lock().replicas.iter().filter_map(Weak::upgrade).find(|r| r.address == address)?;
+        self.travel(&replica).await;
+        let is_listening = replica.state().process.is_listening;
+        is_listening.then_some(replica)
+    }
+
+    /// Waits for as long as a packet takes.
+    async fn travel(&self, replica: &Shared) {
+        let delay = || {
+            let mut dice = self.dice.lock().unwrap();
+            if dice.chance(95) { dice.ms(4, 30) } else { dice.ms(200, 2_000) }
+        };
+        let is_linked = |from, to| replica.network.linked(from, to) && !replica.state().has_vanished;
+        loop {
+            sleep(delay()).await;
+            if is_linked(self.node, replica.host_id) && is_linked(replica.host_id, self.node) {
+                return;
+            }
+        }
+    }
+}
+
+impl Brokers for Questions {
+    fn call<'a>(
+        &'a self,
+        address: &'a str,
+        request: RemotingCommand,
+    ) -> BoxFuture<'a, Option<RemotingCommand>> {
+        Box::pin(async move {
+            let replica = self.connect(address).await?;
+            while !replica.state().is_responsive() {
+                self.connect(address).await?;
+            }
+            let body = if self.are_refused { String::new() } else { replica.state().answer(request.code) };
+            self.travel(&replica).await;
+            Some(RemotingCommand::request(self.are_refused.into(), request.opaque).with_body(body))
+        })
+    }
+
+    fn until_closed<'a>(&'a self, address: &'a str) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let Some(replica) = self.connect(address).await else { return false };
+            while replica.state().has_clients() {
+                self.travel(&replica).await;
+            }
+            self.travel(&replica).await;
+            true
+        })
+    }
+}
+
+impl State {
+    /// A graceful shutdown first answers the sends that wait.
+    fn has_clients(&self) -> bool {
+        self.process.is_listening && !(self.process.is_stopping && self.process.sends.is_empty())
+    }
+
+    fn answer(&self, code: i32) -> String {
+        let Settings { awaits_whole_set, min_in_sync, in_sync_replicas, .. } = self.settings;
+        let slaves = self.process.sets.local.len().saturating_sub(1);
+        match code {
+            26 => format!(
+                "allAckInSyncStateSet={awaits_whole_set}\nminInSyncReplicas={min_in_sync}\ninSyncReplicas={in_sync_replicas}\n"
+            ),
+            907 => json!({"master": self.is_master(), "inSyncSlaveNums": slaves}).to_string(),
+            1007 => json!({"maxOffset": self.store.log.len()}).to_string(),
+            _ => panic!("a replica has no answer to code {code}"),
+        }
+    }
+}

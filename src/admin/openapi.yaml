@@ -1466,6 +1466,7 @@ components:
         change: {type: [string, "null"], description: "What changed, in a sentence; null if nothing did"}
         obstacle: {type: [string, "null"], description: "Why the group cannot spare the replica yet. Ask again."}
         successor: {type: [integer, "null"], description: "Elect this replica with `fence`, and ask again."}
+        warning: {type: string, description: "What the node could not check, or what stays in effect"}
 
     Election:
       description: A switchover

@@ -29,7 +29,7 @@ pub trait Brokers: Send + Sync {
 pub(super) struct BrokerSettings {
     /// `allAckInSyncStateSet`.
     pub(super) awaits_whole_set: bool,
-    /// `minInSyncReplicas`.
+    /// How many replicas must be in sync for a send to succeed while this broker is the master.
     pub(super) needed_in_sync: usize,
     /// `syncBrokerMetadataPeriod` plus `checkSyncStateSetPeriod`.
     pub(super) reaction: Duration,
@@ -41,10 +41,14 @@ pub(super) async fn settings(brokers: &dyn Brokers, address: &str) -> Option<Bro
     let value =
         |key: &str| text.lines().find_map(|line| Some(line.strip_prefix(key)?.strip_prefix('=')?.trim()));
     let period = |key| Duration::from_millis(value(key).and_then(|text| text.parse().ok()).unwrap_or(0));
+    let count = |key| value(key)?.parse::<usize>().ok();
+    let awaits_whole_set = value("allAckInSyncStateSet")?.eq_ignore_ascii_case("true");
+    // `enableAutoInSyncReplicas` has no effect in controller mode.
+    let acknowledging = if awaits_whole_set { 1 } else { count("inSyncReplicas")? };
     Some(BrokerSettings {
         reaction: period("syncBrokerMetadataPeriod") + period("checkSyncStateSetPeriod"),
-        awaits_whole_set: value("allAckInSyncStateSet")?.eq_ignore_ascii_case("true"),
-        needed_in_sync: value("minInSyncReplicas")?.parse().ok()?,
+        awaits_whole_set,
+        needed_in_sync: count("minInSyncReplicas")?.max(acknowledging),
     })
 }
 

@@ -2,7 +2,12 @@
 
 use super::Controller;
 use super::brokers::{self, BrokerSettings, Brokers};
+use super::observed::Observed;
+use std::ops::Range;
 use storage::command::Name;
+
+/// The header versions before 5.1.4. Such a master shows its fence only when it is asked.
+const CONFIRMS_ONLY_IF_ASKED: Range<i32> = 1..441;
 
 /// The brokers' answers.
 #[derive(Debug, Default)]
@@ -14,6 +19,23 @@ pub(super) struct Inquiry {
 }
 
 impl Inquiry {
+    /// Checks that a fence could end in an election. Otherwise it would only block sends.
+    pub(super) fn check(&self, seen: &Observed<'_>) -> Result<(), String> {
+        let (broker, group) = (seen.broker, &*seen.group);
+        let version = group.master.and_then(|id| seen.sightings_of(id).find_map(|s| s.heartbeat.version));
+        let must_be_asked = version.is_some_and(|version| CONFIRMS_ONLY_IF_ASKED.contains(&version));
+        if !must_be_asked || self.baseline == Some(group.set_epoch) {
+            Ok(())
+        } else if self.settings.is_some() {
+            Err(format!("the master of {broker} has not shown the current SyncStateSet; try again"))
+        } else {
+            Err(format!(
+                "the master of {broker} cannot confirm a fence: it is older than 5.1.4, and does not answer this node. \
+                 Let the nodes reach the brokers, and whitelist them (globalWhiteRemoteAddresses in plain_acl.yml)"
+            ))
+        }
+    }
+
     /// Returns why the switchover is not lossless.
     pub(super) fn risk(&self, is_fenced: bool) -> Option<String> {
         let why = match self.settings {

@@ -1,9 +1,11 @@
 //! An operator's directives for a group: a pause, a replica that is never elected, and one that is about to stop.
 
 use super::candidacy::{may_win, ranked, veto};
-use super::observed::Observed;
-use super::{Brokers, Caller, Controller, Error};
+use super::observed::{Observed, Presence};
+use super::{Brokers, Caller, Controller, Error, brokers};
+use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use storage::command::Name;
 use storage::controller::GroupPhase;
 use storage::directives::{ALL_GROUPS, Directive, SetDirective};
@@ -17,14 +19,14 @@ pub(crate) struct Order {
     pub(crate) is_undo: bool,
     /// `None` keeps an earlier reason.
     pub(crate) reason: Option<Name>,
-    /// The master's `minInSyncReplicas`, if it tells.
-    pub(crate) min_in_sync: Option<usize>,
+    /// For each replica that tells: how many must be in sync while it is the master.
+    pub(crate) needed_in_sync: BTreeMap<i64, usize>,
     pub(crate) is_dry_run: bool,
 }
 
 impl Order {
     pub(crate) fn new(directive: Directive, is_undo: bool) -> Self {
-        Self { directive, is_undo, reason: None, min_in_sync: None, is_dry_run: false }
+        Self { directive, is_undo, reason: None, needed_in_sync: BTreeMap::new(), is_dry_run: false }
     }
 
     fn is_stop(&self) -> bool {
@@ -42,6 +44,9 @@ pub(crate) struct Maintained {
     pub(crate) obstacle: Option<String>,
     /// The replica that must take over before the master stops.
     pub(crate) successor: Option<i64>,
+    /// What the operator might wrongly conclude from a success.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) warning: Option<String>,
 }
 
 /// Returns the result of an order, and the command for it if it changes anything.
@@ -49,11 +54,17 @@ pub(super) fn plan(seen: &Observed<'_>, order: &Order) -> Result<(Maintained, Op
     let (broker, directive) = (seen.broker.clone(), order.directive);
     check(seen, order).map_err(|why| format!("{why}; see `raft-namesrv controller status`"))?;
     let mut result = Maintained { broker: broker.clone(), ..Maintained::default() };
-    if let (Directive::Stop(id), false) = (directive, order.is_undo) {
-        match spare(seen, id, order.min_in_sync) {
-            Ok(successor) => result.successor = successor,
+    if let (Directive::Stop(id), false) = (directive, order.is_undo)
+        && !is_down(seen, id)
+    {
+        let master = match spare(seen, id, &order.needed_in_sync) {
+            Ok(master) => master,
             Err(why) => return Ok((Maintained { obstacle: Some(why), ..result }, None)),
-        }
+        };
+        result.successor = Some(master).filter(|_| seen.group.master == Some(id));
+        result.warning = (!order.needed_in_sync.contains_key(&master)).then(|| {
+            format!("replica {master} did not tell how many replicas it needs; check its minInSyncReplicas and inSyncReplicas")
+        });
     }
     let before = seen.table.directive(&broker, directive).map(|given| &given.reason);
     let reason = (!order.is_undo).then(|| order.reason.as_ref().or(before).cloned().unwrap_or_default());
@@ -83,8 +94,24 @@ fn check(seen: &Observed<'_>, order: &Order) -> Result<(), String> {
     }
 }
 
-/// Checks that the group accepts messages without a replica. Returns its successor if it is the master.
-fn spare(seen: &Observed<'_>, id: i64, min_in_sync: Option<usize>) -> Result<Option<i64>, String> {
+/// Returns whether a replica does no work, so that stopping it takes nothing from its group.
+fn is_down(seen: &Observed<'_>, id: i64) -> bool {
+    let (group, is_routed) = (&*seen.group, seen.registration(id).is_some());
+    match seen.presence(id) {
+        Presence::Alive => false,
+        // A node that did not answer may still hear it.
+        Presence::Disconnected => !(seen.is_partial && is_routed),
+        // It may only be cut off from the nodes, or report to another controller. A master drops a slave that is down.
+        Presence::Silent => {
+            let is_kept =
+                group.sync_state_set.contains(&id) && seen.master_presence() == Some(Presence::Alive);
+            seen.has_waited_for(id) && !is_routed && !is_kept
+        }
+    }
+}
+
+/// Checks that the group accepts messages without a replica. Returns the master that it would have.
+fn spare(seen: &Observed<'_>, id: i64, needed_in_sync: &BTreeMap<i64, usize>) -> Result<i64, String> {
     let group = &*seen.group;
     let has_master = group.master.is_some_and(|master| {
         seen.is_alive(master) && seen.is_heard_lately(master) && seen.has_taken_role(master)
@@ -102,18 +129,17 @@ fn spare(seen: &Observed<'_>, id: i64, min_in_sync: Option<usize>) -> Result<Opt
     others.retain(|c| {
         c.id != id && c.is_in_sync && !seen.has_restarted(c.id) && may_win(seen, c, None).is_ok()
     });
-    let needed = min_in_sync.unwrap_or((group.replicas.len() - 1).min(2)).max(1);
+    let successor = others.iter().map(|c| c.id).find(|other| veto(seen, *other).is_ok());
+    let master = group.master.filter(|master| *master != id).or(successor);
+    let told = [master, group.master].into_iter().find_map(|id| needed_in_sync.get(&id?).copied());
+    let needed = told.unwrap_or((group.replicas.len() - 1).min(2)).max(1);
     if others.len() < needed {
         return Err(format!(
-            "the group needs {needed} in sync (minInSyncReplicas), and would keep {}",
+            "the group needs {needed} in sync (minInSyncReplicas, inSyncReplicas), and would keep {}",
             others.len()
         ));
     }
-    if group.master != Some(id) {
-        return Ok(None);
-    }
-    let successor = others.iter().find(|c| veto(seen, c.id).is_ok());
-    successor.map(|c| Some(c.id)).ok_or_else(|| "no other in-sync replica may be elected".to_owned())
+    master.ok_or_else(|| "no other in-sync replica may be elected".to_owned())
 }
 
 impl Controller {
@@ -128,8 +154,14 @@ impl Controller {
         // A broker that hangs must not use up the caller's time.
         let time = caller.deadline.saturating_duration_since(Instant::now());
         if order.is_stop() {
-            order.min_in_sync =
-                self.master_settings(brokers, broker).await.map(|master| master.needed_in_sync);
+            let group = &self.node.table().controlled_group(broker);
+            let is_master = order.directive.replica() == group.master;
+            let possible_masters =
+                group.sync_state_set.iter().filter(|id| is_master || Some(**id) == group.master);
+            let answers = join_all(possible_masters.map(|&id| async move {
+                Some((id, brokers::settings(brokers, group.address(id)?).await?.needed_in_sync))
+            }));
+            order.needed_in_sync = answers.await.into_iter().flatten().collect();
         }
         self.direct(broker, &order, &caller.with_time(time)).await
     }

@@ -143,6 +143,7 @@ fn heartbeat(command: &RemotingCommand) -> Result<Heartbeat, Reply> {
         epoch: optional_number(command, "epoch")?.unwrap_or(-1),
         max_offset: max_offset.unwrap_or(-1),
         has_lost_log: max_offset.is_some() && optional_number(command, "confirmOffset")? > max_offset,
+        version: Some(command.version),
         priority: optional_number(command, "electionPriority")?.unwrap_or(i32::MAX),
         timeout: timeout.unwrap_or(TIMEOUT_DEFAULT).min(TIMEOUT_MAX),
     })

@@ -10,6 +10,8 @@ use storage::controller::{GroupPhase, id_list};
 use storage::directives::{ALL_GROUPS, Directive};
 use storage::route_info::Given;
 
+const STOPPING: &str = "stopping";
+
 /// A group in `GET /api/v1/controller`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -64,6 +66,11 @@ pub(crate) struct Problem {
 }
 
 impl GroupStatus {
+    /// Returns whether a replica is marked as about to stop.
+    pub(crate) fn is_stopping(&self, id: i64) -> bool {
+        self.maintenance.iter().any(|given| given.code == STOPPING && given.id == Some(id))
+    }
+
     pub(super) fn of(seen: &Observed<'_>, unix_ms: u64) -> Self {
         let group = &*seen.group;
         let newest = |id: i64| seen.newest(id).map(|s| &s.heartbeat);
@@ -102,7 +109,7 @@ fn maintenance(seen: &Observed<'_>) -> Vec<Maintenance> {
     let own = seen.broker.as_str();
     let pauses = [("all-paused", ALL_GROUPS, Directive::Pause), ("paused", own, Directive::Pause)];
     let of_replica =
-        |id: &i64| [("excluded", own, Directive::Exclude(*id)), ("stopping", own, Directive::Stop(*id))];
+        |id: &i64| [("excluded", own, Directive::Exclude(*id)), (STOPPING, own, Directive::Stop(*id))];
     let describe = |(code, broker, directive): (&str, &str, Directive)| {
         let Given { origin, reason } = seen.table.directive(broker, directive)?;
         let scope = if broker == own { "" } else { "in all groups, " };

@@ -74,6 +74,7 @@ fn begin(
     let Some(winner) = elected.group.master.filter(|id| is_fenceable(seen, *id)) else {
         return Ok(Some(elected));
     };
+    inquiry.check(seen)?;
     let limit = fence::limit(inquiry.settings.map(|master| master.reaction).unwrap_or_default());
     Ok(Some(fence::start(&seen.group, winner, unix_ms, limit)))
 }
@@ -119,13 +120,16 @@ impl Controller {
                 .map(|s| s.heartbeat.max_offset)
                 .max();
             let is_fenced = is_fenced && winner.is_some_and(|id| is_fenceable(seen, id));
+            let has_fence_to_begin = is_fenced && refusal.is_none();
+            let obstacle = begin(seen, id, target, &inquiry, 0).err().filter(|_| has_fence_to_begin);
             let preview = Preview {
                 winner,
-                allowed: refusal.is_none(),
+                allowed: refusal.is_none() && obstacle.is_none(),
                 objections: refusal
                     .into_iter()
                     .chain(objections)
                     .map(|why| explain(why, broker, id, force))
+                    .chain(obstacle)
                     .collect(),
                 bytes_at_risk: own
                     .zip(longest)

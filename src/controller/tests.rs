@@ -61,6 +61,7 @@ fn heard(id: i64, idle: u64) -> Sighting {
         max_offset: 100,
         priority: 0,
         has_lost_log: false,
+        version: None,
         timeout: ms(TIMEOUT),
     };
     Sighting { heartbeat, link: Link::Open, idle: ms(idle), age: ms(idle), steady: ms(NOW) }

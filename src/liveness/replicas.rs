@@ -33,6 +33,9 @@ pub(crate) struct Heartbeat {
     /// The confirmed offset lies beyond the log's end. Sent beside a [`Survey`], whose encoding is fixed.
     #[serde(skip)]
     pub(crate) has_lost_log: bool,
+    /// The RocketMQ version in the header. Only the node that received the heartbeat knows it.
+    #[serde(skip)]
+    pub(crate) version: Option<i32>,
 }
 
 impl Heartbeat {

@@ -1,6 +1,5 @@
-//! `controller pause`, `exclude` and `prepare-stop`.
+//! `controller pause` and `exclude`, and what they share with `prepare-stop`.
 
-use super::elect;
 use crate::admin::api::{ControllerView, MaintenanceAction, MaintenanceRequest};
 use crate::cli::{Failure, http, output, output::Format, target::Target};
 use crate::controller::Maintained;
@@ -9,25 +8,23 @@ use serde_json::json;
 use std::time::Duration;
 use storage::command::Name;
 use storage::directives::ALL_GROUPS;
-use tokio::time::{Instant, sleep};
 
 /// The node's wait for the master's settings.
 const MASTER_WAIT: Duration = Duration::from_secs(3);
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
     /// End it
     #[arg(long)]
-    undo: bool,
+    pub(super) undo: bool,
     /// Why, to show in the status and the history
     #[arg(long, value_name = "TEXT", conflicts_with = "undo")]
     reason: Option<String>,
     /// Show the effect, and change nothing
     #[arg(long)]
-    dry_run: bool,
+    pub(super) dry_run: bool,
     #[command(flatten)]
-    target: Target,
+    pub(super) target: Target,
 }
 
 #[derive(Debug, clap::Args)]
@@ -40,7 +37,7 @@ pub(super) struct Replica {
 }
 
 impl Replica {
-    async fn find(&self, target: &Target) -> Result<(Name, i64), Failure> {
+    pub(super) async fn find(&self, target: &Target) -> Result<(Name, i64), Failure> {
         let typed = &self.broker;
         if let Some(id) = self.id {
             return Ok((typed.into(), id));
@@ -73,66 +70,12 @@ pub(super) async fn exclude(replica: &Replica, options: &Options) -> Result<(), 
     options.print(&options.send(MaintenanceAction::Exclude, &broker, Some(id)).await?)
 }
 
-pub(super) async fn prepare_stop(
-    replica: &Replica,
-    wait: Duration,
-    options: &Options,
-) -> Result<(), Failure> {
-    let (begun, target) = (Instant::now(), &options.target);
-    let (broker, id) = replica.find(target).await?;
-    let ask = async || options.send(MaintenanceAction::PrepareStop, &broker, Some(id)).await;
-    let mut answer = ask().await?;
-    if options.undo {
-        return options.print(&answer);
-    }
-    let mut last_obstacle = String::new();
-    loop {
-        if let Some(successor) = answer.successor.filter(|_| !options.dry_run) {
-            let handed_over = elect::hand_over(&broker, successor, target).await;
-            answer = updated(
-                answer,
-                async {
-                    handed_over?;
-                    ask().await
-                }
-                .await,
-            );
-            continue;
-        }
-        let Some(why) = answer.obstacle.take() else { break };
-        if options.dry_run || begun.elapsed() >= wait {
-            return Err(Failure::refused(format!(
-                "replica {id} of {broker} must keep running: {why}. See `raft-namesrv controller status`"
-            )));
-        }
-        if why != last_obstacle {
-            output::warning(&format!("waiting: {why}"));
-            last_obstacle = why;
-        }
-        sleep(POLL_INTERVAL).await;
-        answer = updated(answer, ask().await);
-    }
-    if target.format() == Format::Json {
-        return Ok(output::json(&answer)?);
-    }
-    let verdict = match answer.successor {
-        Some(successor) => format!("would hand over to replica {successor} (dry run)"),
-        None if options.dry_run => "could stop (dry run)".to_owned(),
-        None => "may stop".to_owned(),
-    };
-    Ok(output::line(&format!("{broker}: replica {id} {verdict}"))?)
-}
-
-/// Keeps the change of an earlier answer. A failure is one more obstacle, since nodes may be restarting too.
-fn updated(earlier: Maintained, next: Result<Maintained, Failure>) -> Maintained {
-    match next {
-        Ok(next) => Maintained { change: earlier.change.or(next.change), ..next },
-        Err(failure) => Maintained { obstacle: Some(failure.message), successor: None, ..earlier },
-    }
-}
-
 impl Options {
-    async fn send(
+    pub(super) fn undoing(target: Target) -> Self {
+        Self { undo: true, reason: None, dry_run: false, target }
+    }
+
+    pub(super) async fn send(
         &self,
         action: MaintenanceAction,
         broker: &str,
@@ -163,7 +106,7 @@ impl Options {
         })
     }
 
-    fn print(&self, done: &Maintained) -> Result<(), Failure> {
+    pub(super) fn print(&self, done: &Maintained) -> Result<(), Failure> {
         if self.target.format() == Format::Json {
             return Ok(output::json(done)?);
         }

@@ -3,6 +3,7 @@
 mod elect;
 mod import;
 mod maintenance;
+mod prepare_stop;
 
 use super::{Failure, http, output, output::Format, target::Target};
 use crate::admin::api::{ControllerView, seconds};
@@ -67,7 +68,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         Action::Pause { name, options } => maintenance::pause(name.as_deref(), &options).await,
         Action::Exclude { replica, options } => maintenance::exclude(&replica, &options).await,
         Action::PrepareStop { replica, wait, options } => {
-            Box::pin(maintenance::prepare_stop(&replica, wait, &options)).await
+            Box::pin(prepare_stop::run(&replica, wait, &options)).await
         }
         Action::Import(args) => import::run(&args).await,
     }

@@ -67,9 +67,10 @@ fn stopping_replica_is_the_last_resort() {
 
 #[test]
 fn replica_is_spared_only_if_enough_others_stay() {
-    let spare = |group: &ControlledGroup, given: &[Directive], running: &[i64], id, min_in_sync| {
+    let spare = |group: &ControlledGroup, given: &[Directive], running: &[i64], id, needed: Option<usize>| {
         let sightings: Vec<_> = running.iter().map(|id| heard(*id, 0)).collect();
-        let order = Order { min_in_sync, ..Order::new(Stop(id), false) };
+        let needed_in_sync = needed.into_iter().map(|needed| (1, needed)).collect();
+        let order = Order { needed_in_sync, ..Order::new(Stop(id), false) };
         let (result, set) = directed(group, given).apply(&sightings, |seen| plan(seen, &order)).unwrap();
         assert_eq!(result.obstacle.is_none(), set.is_some());
         set.map(|_| result.successor)
@@ -89,4 +90,21 @@ fn replica_is_spared_only_if_enough_others_stay() {
         spare(&ControlledGroup { sync_state_set: [1, 2].into(), ..three() }, &[], &all, 2, Some(2)),
         None
     );
+}
+
+#[test]
+fn unheard_replica_may_stop_unless_something_shows_that_it_works() {
+    let may_stop = |fleet: &Fleet, sightings: &[Sighting]| {
+        fleet.apply(sightings, |seen| plan(seen, &Order::new(Stop(2), false))).unwrap().0.obstacle.is_none()
+    };
+    assert!(may_stop(&Fleet::new(1, &three()), &[]));
+    assert!(!may_stop(&Fleet::new(1, &three()), &[heard(1, 0)]), "the master keeps it in the set");
+    assert!(!may_stop(&Fleet::new(1, &ControlledGroup { phase: GroupPhase::Imported, ..three() }), &[]));
+
+    let mut dropped = Fleet::new(1, &ControlledGroup { sync_state_set: [1].into(), ..three() });
+    assert!(may_stop(&dropped, &[heard(1, 0), heard(2, TIMEOUT)]));
+    dropped.route("c", 2, 2, 1);
+    assert!(!may_stop(&dropped, &[heard(1, 0)]) && may_stop(&dropped, &[closed(2)]));
+    dropped.is_partial = true;
+    assert!(!may_stop(&dropped, &[closed(2)]));
 }

@@ -17,6 +17,7 @@ fn heartbeat(id: usize) -> Heartbeat {
         max_offset: 0,
         priority: 0,
         has_lost_log: false,
+        version: None,
         timeout: secs(8),
     }
 }

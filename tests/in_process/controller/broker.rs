@@ -48,6 +48,11 @@ pub(crate) struct Identity {
     pub(crate) confirm_offset: i64,
     /// Its answer to code 907, if it gives one.
     pub(crate) in_sync_slaves: Option<usize>,
+    /// The version in its headers.
+    pub(crate) version: i32,
+    /// Whether it refuses all questions, as with ACL 1.0.
+    pub(crate) refuses: bool,
+    pub(crate) settings: &'static str,
     pub(crate) timeout: Duration,
 }
 
@@ -62,13 +67,19 @@ impl Identity {
             max_offset: 0,
             confirm_offset: 0,
             in_sync_slaves: None,
+            version: 513,
+            refuses: false,
+            settings: "allAckInSyncStateSet=true\nminInSyncReplicas=2\ninSyncReplicas=1\n",
             timeout,
         }
     }
 
     /// Builds a request that names the group.
     pub(crate) fn request(&self, code: i32) -> RemotingCommand {
-        request(code, &[("clusterName", "C"), ("brokerName", &self.name)])
+        RemotingCommand {
+            version: self.version,
+            ..request(code, &[("clusterName", "C"), ("brokerName", &self.name)])
+        }
     }
 
     fn request_with_id(&self, code: i32) -> RemotingCommand {
@@ -476,12 +487,16 @@ async fn receive_notices(
             Ok(request) if !request.is_oneway() => {
                 let me = identity.lock().unwrap().clone();
                 let body = match request.code {
-                    GET_BROKER_CONFIG => "allAckInSyncStateSet=true\nminInSyncReplicas=2\n".to_owned(),
+                    _ if me.refuses => String::new(),
+                    GET_BROKER_CONFIG => me.settings.to_owned(),
                     907 => json!({"master": true, "inSyncSlaveNums": me.in_sync_slaves}).to_string(),
                     1007 => json!({"maxOffset": me.max_offset}).to_string(),
                     _ => continue,
                 };
-                let reply = RemotingCommand { flag: 1, ..RemotingCommand::request(0, request.opaque) };
+                let reply = RemotingCommand {
+                    flag: 1,
+                    ..RemotingCommand::request(me.refuses.into(), request.opaque)
+                };
                 drop(connection.send(&reply.with_body(body)).await);
             }
             Ok(notice) => drop(received.send(notice)),

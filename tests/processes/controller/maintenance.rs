@@ -71,3 +71,72 @@ async fn replicas_may_stop_one_at_a_time_and_the_master_hands_over() {
     second.sync(&[1, 2, 3]).await;
     assert!(command.join().unwrap().contains("replica 1 may stop"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn master_that_cannot_confirm_a_fence_gets_none() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let [master, _second, _third] = broker::group(&[node.address], NAME, LONG_TIMEOUT).await;
+    master.update(|me| (me.version, me.refuses) = (439, true)).await;
+    let before = state(&node).await;
+    prints(&node, 1, "controller elect g --dry-run", "would be refused");
+    prints(&node, 1, "controller elect g", "globalWhiteRemoteAddresses");
+    prints(&node, 1, "controller prepare-stop g --id 1 --wait 1s", "globalWhiteRemoteAddresses");
+    assert_eq!((state(&node).await, &status(&node)["maintenance"]), (before, &json!([])));
+
+    master.update(|me| me.version = 441).await;
+    prints(&node, 0, "controller elect g --dry-run", "the master did not tell");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn aborted_handover_is_not_repeated_and_leaves_no_mark() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let [master, _second, _third, _fourth] = broker::group(&[node.address], NAME, LONG_TIMEOUT).await;
+    let line =
+        format!("controller prepare-stop g --id 1 --wait 20s --timeout-ms 20000 --http {}", node.http());
+    let command = std::thread::spawn(move || failure_of(&line.split(' ').collect::<Vec<_>>()).1);
+    until_problem(&node, Some("switching"));
+    master.ask(&master.identity().alter_set(1, &[1, 3, 4], 3)).await;
+    let message = command.join().unwrap();
+    assert_eq!(state(&node).await, broker::State::new(Some(1), 1, &[1, 3, 4], 4));
+    assert!(message.lines().last().unwrap().contains("the master dropped the winner"), "{message}");
+    assert_eq!(status(&node)["maintenance"], json!([]));
+
+    prints(&node, 0, "controller prepare-stop g --id 3", "may stop");
+    master.sync(&[1, 3]).await;
+    prints(&node, 1, "controller prepare-stop g --id 3 --wait 0s", "must keep running");
+    assert_eq!(status(&node)["maintenance"][0]["id"], 3, "the mark of the earlier command stays");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn dead_replica_may_stop_whatever_its_group_lacks() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let [master, slave] = broker::group(&[node.address], NAME, LONG_TIMEOUT).await;
+    for (id, replica) in [(2, slave), (1, master)] {
+        let command = format!("controller prepare-stop g --id {id} --wait 0s");
+        prints(&node, 1, &command, "must keep running");
+        replica.kill().await;
+        prints(&node, 0, &command, "may stop");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn stop_respects_the_settings_of_whoever_is_the_master_afterward() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let [master, slave] = broker::group(&[node.address], NAME, LONG_TIMEOUT).await;
+    let stop = |id| format!("controller prepare-stop g --id {id} --dry-run");
+    master
+        .update(|me| me.settings = "allAckInSyncStateSet=false\nminInSyncReplicas=1\ninSyncReplicas=2")
+        .await;
+    prints(&node, 1, &stop(2), "needs 2 in sync");
+    master
+        .update(|me| me.settings = "allAckInSyncStateSet=true\nminInSyncReplicas=1\ninSyncReplicas=2")
+        .await;
+    prints(&node, 0, &stop(2), "could stop");
+    prints(&node, 1, &stop(1), "needs 2 in sync");
+    slave.update(|me| me.refuses = true).await;
+    prints(&node, 0, &format!("{} --json", stop(1)), "replica 2 did not tell");
+}

@@ -80,7 +80,8 @@ pub(super) async fn show(
 fn fleet(running: &RunningNode, table: &RouteInfo, seen: &Observations, query: &FleetQuery) -> FleetView {
     let mut groups = groups(running, table, seen);
     let unwritable_topics = health::unwritable_topics(table);
-    let healthy = unwritable_topics.count == 0 && groups.iter().all(|group| group.marks.is_empty());
+    let healthy = unwritable_topics.count == 0
+        && groups.iter().flat_map(|group| &group.marks).all(|mark| mark.is_healthy());
     let broker_names = groups.len();
     groups.retain(|group| {
         !(query.marked && group.marks.is_empty())

@@ -1163,7 +1163,9 @@ components:
     Mark:
       description: Something about a broker name or process that an operator should see. `Fleet.legend` explains each.
       type: string
-      x-extensible-enum: [lost, no-master, address-clash, held, overdue, single-copy, write-wiped, replica-lost, drained]
+      x-extensible-enum: [
+        lost, no-master, address-clash, held, overdue, single-copy, write-wiped, replica-lost, paused, drained, excluded,
+      ]
 
     MarkInfo:
       description: How to present a mark
@@ -1209,7 +1211,7 @@ components:
       required: [revision, healthy, brokerNames, groups, unwritableTopics, strandedZones, legend]
       properties:
         revision: {$ref: "#/components/schemas/Revision"}
-        healthy: {type: boolean, description: "Whether no name is marked, and `unwritableTopics` is empty"}
+        healthy: {type: boolean, description: "Whether no name has a mark other than `excluded`, and `unwritableTopics` is empty"}
         brokerNames: {type: integer, description: "The number of broker names, including those without a process"}
         groups: {type: array, items: {$ref: "#/components/schemas/BrokerGroup"}, description: "Sorted by name"}
         unwritableTopics: {$ref: "#/components/schemas/TopicSample", description: "The topics of class `user` that have no writable queue"}

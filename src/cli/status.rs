@@ -36,7 +36,7 @@ pub(crate) struct Args {
     /// Wait up to this long, such as 60s, for the cluster to become healthy
     #[arg(long, value_name = "TIME", value_parser = super::arguments::duration)]
     wait: Option<Duration>,
-    /// Also exit with code 5 if a broker is marked, a topic has no writable queue, or their health is unknown
+    /// Also exit with code 5 if a broker needs attention, a topic has no writable queue, or their health is unknown
     #[arg(long)]
     check_brokers: bool,
     /// Ignore the alerts about controlled broker groups in the exit code and in --wait

@@ -3,6 +3,7 @@
 use super::candidacy::{may_win, ranked, veto};
 use super::observed::{Observed, Presence};
 use super::{Brokers, Caller, Controller, Error, brokers};
+use crate::util::phrases::first_of;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -11,6 +12,9 @@ use storage::controller::GroupPhase;
 use storage::directives::{ALL_GROUPS, Directive, SetDirective};
 use storage::{Change, Command, Outcome};
 use tokio::time::Instant;
+
+/// The number of broker names in a message.
+const LISTED_MAX: usize = 10;
 
 /// What an operator asks for.
 #[derive(Debug, Clone)]
@@ -67,6 +71,13 @@ pub(super) fn plan(seen: &Observed<'_>, order: &Order) -> Result<(Maintained, Op
         });
     }
     let before = seen.table.directive(&broker, directive).map(|given| &given.reason);
+    if broker == ALL_GROUPS && order.is_undo {
+        // Somebody else may rely on those pauses, so they stay.
+        result.warning = named_pauses(seen);
+        if let Some(why) = result.warning.take_if(|_| before.is_none()) {
+            return Err(why);
+        }
+    }
     let reason = (!order.is_undo).then(|| order.reason.as_ref().or(before).cloned().unwrap_or_default());
     if reason.as_ref() == before {
         return Ok((result, None));
@@ -74,6 +85,14 @@ pub(super) fn plan(seen: &Observed<'_>, order: &Order) -> Result<(Maintained, Op
     result.change = Some(directive.describe(reason.as_deref()));
     // The version keeps two replicas from each counting on the other.
     Ok((result, Some(SetDirective { broker, directive, reason, group_version: Some(seen.group.version) })))
+}
+
+fn named_pauses(seen: &Observed<'_>) -> Option<String> {
+    let names = seen.table.controlled_groups().map(|(name, _)| name);
+    let paused: Vec<_> =
+        names.filter(|name| seen.table.directive(name, Directive::Pause).is_some()).collect();
+    let listed = first_of(paused.chunks(LISTED_MAX).next()?, paused.len());
+    Some(format!("still paused by name: {listed}. Run `raft-namesrv controller pause NAME --undo` for each"))
 }
 
 fn check(seen: &Observed<'_>, order: &Order) -> Result<(), String> {

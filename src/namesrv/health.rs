@@ -130,13 +130,18 @@ fn group(
     let drain = table.drain(broker);
     let lost = loss.map(|loss| loss.processes.clone()).unwrap_or_default();
     let has_lost_replica = !lost.is_empty() && has_master(table, broker);
+    let controlled =
+        Some(table.controlled_group(broker)).filter(|group| table.is_controller() && !group.is_absent());
+    let is_excluded = |id: &i64| table.directive(broker, Directive::Exclude(*id)).is_some();
     let own = present([
         (!lost.is_empty() && registered.is_none(), Mark::Lost),
         (!has_master(table, broker), Mark::NoMaster),
         (is_single_copy(table, broker, has_lost_replica && members.len() == 1), Mark::SingleCopy),
         (is_wiped(table, broker), Mark::WriteWiped),
         (has_lost_replica, Mark::ReplicaLost),
+        (controlled.is_some() && table.pause(broker).is_some(), Mark::Paused),
         (drain.is_some(), Mark::Drained),
+        (controlled.is_some_and(|group| group.replicas.keys().any(is_excluded)), Mark::Excluded),
     ]);
     let marks: BTreeSet<Mark> =
         members.iter().flat_map(|member| &member.marks).chain(&own).copied().collect();

@@ -110,6 +110,7 @@ impl Options {
         if self.target.format() == Format::Json {
             return Ok(output::json(done)?);
         }
+        done.warning.iter().for_each(|text| output::warning(text));
         let subject = if done.broker == ALL_GROUPS { "all groups" } else { &done.broker };
         let mode = if self.dry_run { " (dry run)" } else { "" };
         Ok(output::line(&format!(

@@ -14,7 +14,9 @@ pub(crate) enum Mark {
     SingleCopy,
     WriteWiped,
     ReplicaLost,
+    Paused,
     Drained,
+    Excluded,
     /// A mark of a newer release.
     #[serde(other)]
     Unknown,
@@ -41,7 +43,7 @@ pub(crate) struct MarkInfo {
 }
 
 impl Mark {
-    pub(crate) const ALL: [Self; 9] = [
+    pub(crate) const ALL: [Self; 11] = [
         Self::Lost,
         Self::NoMaster,
         Self::AddressClash,
@@ -50,8 +52,15 @@ impl Mark {
         Self::SingleCopy,
         Self::WriteWiped,
         Self::ReplicaLost,
+        Self::Paused,
         Self::Drained,
+        Self::Excluded,
     ];
+
+    /// Returns whether a healthy fleet can have this mark. An exclusion is often meant to last.
+    pub(crate) fn is_healthy(self) -> bool {
+        self == Self::Excluded
+    }
 
     pub(crate) fn text(self) -> &'static str {
         match self {
@@ -63,7 +72,9 @@ impl Mark {
             Self::SingleCopy => "one copy left, sends may be refused",
             Self::WriteWiped => "write permission wiped",
             Self::ReplicaLost => "replica lost",
+            Self::Paused => "elections paused",
             Self::Drained => "drained",
+            Self::Excluded => "replica excluded",
             Self::Unknown => "unknown mark",
         }
     }
@@ -77,7 +88,9 @@ impl Mark {
             Self::SingleCopy => (Level::Warn, "with one copy left"),
             Self::WriteWiped => (Level::Warn, "without write permission"),
             Self::ReplicaLost => (Level::Warn, "with a lost replica"),
+            Self::Paused => (Level::Warn, "with paused elections"),
             Self::Drained => (Level::Info, self.text()),
+            Self::Excluded => (Level::Info, "with an excluded replica"),
             Self::Unknown => (Level::Warn, "marked"),
         };
         let [text, phrase, meaning] = [self.text(), phrase, self.meaning()].map(str::to_owned);
@@ -98,7 +111,9 @@ impl Mark {
             }
             Self::WriteWiped => "All of its topics are read-only, or most of them after a wipe.",
             Self::ReplicaLost => "A process died within the past hour, and has not returned.",
+            Self::Paused => "An operator has paused the elections, so a dead master is not replaced.",
             Self::Drained => "Producers send elsewhere, and consumers still read the backlog.",
+            Self::Excluded => "An operator keeps a replica from becoming the master.",
             Self::Unknown => "A newer release reports this mark.",
         }
     }

@@ -140,3 +140,26 @@ async fn stop_respects_the_settings_of_whoever_is_the_master_afterward() {
     slave.update(|me| me.refuses = true).await;
     prints(&node, 0, &format!("{} --json", stop(1)), "replica 2 did not tell");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn pause_and_exclusion_stay_visible_until_they_end() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let _group: [_; 3] = broker::group(&[node.address], NAME, LONG_TIMEOUT).await;
+    prints(&node, 0, "controller pause g --reason rewiring", "paused");
+    prints(&node, 1, "controller pause --undo", "still paused by name: g");
+    prints(&node, 0, "controller pause", "all groups");
+    prints(&node, 0, "controller pause --undo --json", "still paused by name: g");
+    prints(&node, 0, "controller exclude g --id 3", "excluded");
+    for command in ["status", "brokers", "route g", "why g"] {
+        until_prints(0, &format!("{command} -n {}", node.at()), "elections paused, replica excluded");
+    }
+    assert_eq!(
+        crate::process::metric::<u64>(&node, "rocketmq_namesrv_broker_names_marked{mark=\"paused\"}"),
+        1
+    );
+    prints(&node, 5, "status --check-brokers", "not healthy");
+    prints(&node, 0, "controller pause g --undo", "no longer paused");
+    prints(&node, 0, "controller pause --undo", "nothing to change");
+    prints(&node, 0, "status --check-brokers", "g: replica excluded");
+}

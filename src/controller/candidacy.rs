@@ -106,7 +106,7 @@ pub(super) fn false_newcomers(
 ) -> BTreeSet<i64> {
     // An older heartbeat may be from before the replica caught up.
     let is_behind = |id| {
-        seen.is_beating(id)
+        seen.has_current_offset(id)
             && seen
                 .newest(id)
                 .zip(target)
@@ -130,7 +130,7 @@ pub(super) fn may_win(
     if !is_registered(&candidate.id) && seen.group.replicas.keys().any(is_registered) {
         return Err(Objection::Unregistered);
     }
-    if !seen.is_heard_lately(candidate.id) {
+    if !seen.is_responsive(candidate.id) {
         return Err(Objection::Unheard(seen.silence(candidate.id)));
     }
     if seen.is_directed(Directive::Stop(candidate.id)) {

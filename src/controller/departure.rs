@@ -1,10 +1,9 @@
 //! A master that is shutting down. It unregisters first, but may acknowledge messages for a long time after that.
 
-use super::candidacy::{Target, may_win};
 use super::election::{self, Update};
 use super::observed::Observed;
 use super::replacement::{Memory, check_silence};
-use super::restarts;
+use super::winner::Occasion;
 use std::time::Duration;
 use storage::command::Cause;
 use storage::controller::ElectionReason;
@@ -30,20 +29,17 @@ pub(super) fn has_unregistered(seen: &Observed<'_>) -> bool {
     cause == Some(RemovedBy::Removal(Cause::Asked))
 }
 
-/// Elects a flawless successor early. Any other case waits for the ordinary failover. `closed_for` is the time since
-/// the master closed its clients' connections.
+/// Replaces the master once it has stopped acknowledging. `closed_for` is the time since it closed its clients'
+/// connections.
 pub(super) fn replace(seen: &Observed<'_>, memory: Memory, closed_for: Option<Duration>) -> Option<Update> {
-    let master = seen.group.master.filter(|_| !seen.is_paused() && has_unregistered(seen))?;
+    let master = seen.group.master.filter(|_| has_unregistered(seen))?;
     // Only a heartbeat after the close has the final offset.
     let reason = if Some(seen.newest(master)?.age) < closed_for {
         ElectionReason::Disconnected
     } else {
         // A broker stops its heartbeats after it has stopped taking sends.
-        check_silence(seen, master, Some(memory), seen.lately(master)).ok()?;
+        check_silence(seen, master, Some(memory), seen.responsive_within(master)).ok()?;
         ElectionReason::TimedOut
     };
-    let winner = restarts::unbroken(seen, &election::contenders(seen))?;
-    seen.registration(winner.id)?;
-    may_win(seen, &winner, Target::of(seen)).ok()?;
-    Some(election::elect(seen, winner.id, reason))
+    election::hold(seen, Occasion::MasterStopping(reason)).ok()
 }

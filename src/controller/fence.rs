@@ -1,13 +1,14 @@
 //! The fence of a planned switchover, as pure functions. The master is told of a member that no broker has, so it
 //! cannot acknowledge another message. `docs/design/controller.md` gives the reasons.
 
-use super::candidacy::{Target, may_win, veto};
+use super::candidacy::Target;
 use super::election::{self, Update};
 use super::observed::Observed;
 use super::request::SyncStateSet;
+use super::winner::Occasion;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use storage::controller::{Candidate, ControlledGroup, ElectionReason, Fence, GroupChange, GroupPhase};
+use storage::controller::{ControlledGroup, Fence, GroupChange, GroupPhase};
 
 /// Never assigned, and not -1, which a replication connection has before its handshake.
 const ABSENT_MEMBER: i64 = -2;
@@ -124,9 +125,7 @@ fn obstacle(seen: &Observed<'_>, winner: i64) -> Option<&'static str> {
 /// Elects the winner, unless there is an objection. `reached` is its offset, if it was asked for that.
 pub(super) fn finish(seen: &Observed<'_>, target: Target, reached: Option<i64>) -> Option<Update> {
     let winner = seen.group.notes.fence?.winner;
-    let heard = seen.candidates().into_iter().find(|c| c.id == winner)?;
-    let candidate = Candidate { max_offset: reached.unwrap_or(heard.max_offset), ..heard };
-    let is_fit = may_win(seen, &candidate, Some(target)).is_ok();
-    (is_fit && obstacle(seen, winner).is_none() && veto(seen, winner).is_ok())
-        .then(|| election::elect(seen, winner, ElectionReason::Designated))
+    election::hold(seen, Occasion::Fenced { winner, target, reached })
+        .ok()
+        .filter(|_| obstacle(seen, winner).is_none())
 }

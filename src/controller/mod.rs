@@ -11,7 +11,7 @@
 //! - `request`, `replies`: the wire format.
 //! - `observed`: which replicas are alive, and whether a group's state can be trusted.
 //! - `replacement`, `departure`, `candidacy`, `restarts`: whether a master may be replaced, and whether a replica may win.
-//! - `rules`, `election`, `fence`, `recovery`: the decisions, as pure functions.
+//! - `rules`, `winner`, `election`, `fence`, `recovery`: the decisions, as pure functions.
 //! - `leader`: the leader's task, around the pure `watchdog` and `notifier`.
 //! - `brokers`: the questions to brokers, which `inquiry`, `fence_probe` and `stopping_masters` ask.
 //! - `operations`, `switchover`, `maintenance`, `status`, `alerts`: what operators do and see.
@@ -43,6 +43,7 @@ mod switchover;
 #[cfg(test)]
 mod tests;
 mod watchdog;
+mod winner;
 
 pub(crate) use alerts::{GROUP_ALERTS, Summary};
 pub use brokers::Brokers;
@@ -278,7 +279,7 @@ impl Controller {
         while Instant::now() < deadline {
             let (table, survey) =
                 (self.node.table(), self.liveness.local_survey(std::slice::from_ref(broker)));
-            if Observed::new(&table, broker, &survey).is_beating(id) {
+            if Observed::new(&table, broker, &survey).has_current_offset(id) {
                 return;
             }
             sleep(RETRY_DELAY).await;

@@ -1,7 +1,11 @@
-//! Interprets what the nodes have seen of a group. This is the controller's only definition of *alive*.
+//! Interprets what the nodes have seen of a group. `presence` says which replicas are running.
 
-use super::request::TIMEOUT_DEFAULT;
+mod presence;
+
+pub(super) use presence::{NEXT_HEARTBEAT_WITHIN, Presence};
+
 use crate::liveness::{Heartbeat, Link, Sighting, Survey};
+use presence::is_running;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::RouteInfo;
@@ -10,8 +14,6 @@ use storage::controller::{Candidate, ControlledGroup, GroupPhase};
 use storage::directives::Directive;
 use storage::route_info::BrokerLiveInfo;
 
-/// A running broker sends a heartbeat every second, so its next one arrives within this time.
-pub(super) const NEXT_HEARTBEAT_WITHIN: Duration = Duration::from_millis(1_500);
 /// A winner that misses its notice learns of its role at its next poll, within 5 s.
 const ROLE_TAKEN_WITHIN_MS: u64 = 15_000;
 
@@ -26,17 +28,6 @@ pub(super) struct Observed<'a> {
     in_service: Duration,
     /// See [`Survey::is_partial`].
     pub(super) is_partial: bool,
-}
-
-/// Whether a replica is alive.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Presence {
-    /// Some node has heard it within its timeout.
-    Alive,
-    /// It has closed a connection, and has none left to any node that answered.
-    Disconnected,
-    /// No node has heard it within its timeout.
-    Silent,
 }
 
 impl<'a> Observed<'a> {
@@ -77,7 +68,7 @@ impl<'a> Observed<'a> {
 
     /// Returns the cluster that the broker at this address says it is in.
     pub(super) fn cluster_at(&self, address: &Name) -> Option<Name> {
-        let heard = self.sightings.iter().find(|s| is_fresh(s) && s.heartbeat.address == *address);
+        let heard = self.sightings.iter().find(|s| is_running(s) && s.heartbeat.address == *address);
         let registered = || Some(self.table.broker_key(self.broker, address)?.cluster);
         heard.map(|sighting| sighting.heartbeat.cluster.clone()).or_else(registered)
     }
@@ -94,20 +85,6 @@ impl<'a> Observed<'a> {
 
     pub(super) fn newest(&self, id: i64) -> Option<&'a Sighting> {
         self.sightings_of(id).min_by_key(|sighting| sighting.age)
-    }
-
-    /// Returns whether a replica is connected, and has missed no heartbeat.
-    pub(super) fn is_beating(&self, id: i64) -> bool {
-        self.sightings_of(id).any(|sighting| is_fresh(sighting) && sighting.age < NEXT_HEARTBEAT_WITHIN)
-    }
-
-    /// Like [`Observed::is_beating`], but allows for a pause of the nodes, and for rarer heartbeats.
-    pub(super) fn is_heard_lately(&self, id: i64) -> bool {
-        self.idle(id).is_some_and(|idle| idle < self.lately(id))
-    }
-
-    pub(super) fn lately(&self, id: i64) -> Duration {
-        (self.timeout(id) / 4).max(NEXT_HEARTBEAT_WITHIN)
     }
 
     pub(super) fn has_lost_log(&self, id: i64) -> bool {
@@ -130,75 +107,21 @@ impl<'a> Observed<'a> {
         self.table.pause(self.broker).is_some()
     }
 
-    pub(super) fn presence(&self, id: i64) -> Presence {
-        let recent = self.sightings_of(id).filter(|sighting| sighting.idle < sighting.heartbeat.timeout);
-        let any = |link| recent.clone().any(|sighting| sighting.link == link);
-        if any(Link::Open) {
-            Presence::Alive
-        } else if any(Link::ClosedByPeer) {
-            Presence::Disconnected
-        } else if any(Link::Lost) {
-            Presence::Alive
-        } else {
-            Presence::Silent
-        }
-    }
-
-    pub(super) fn is_alive(&self, id: i64) -> bool {
-        self.presence(id) == Presence::Alive
-    }
-
-    /// Returns the master's presence. Its silence means nothing until it has had time to reach the nodes.
-    pub(super) fn master_presence(&self) -> Option<Presence> {
-        let master = self.group.master?;
-        let is_awaited = self.group.phase == GroupPhase::Imported || !self.has_waited_for(master);
-        Some(match self.presence(master) {
-            Presence::Silent if is_awaited => Presence::Alive,
-            presence => presence,
-        })
-    }
-
-    /// Returns whether some node has been in service long enough to have heard a replica like this one.
-    pub(super) fn has_waited_for(&self, id: i64) -> bool {
-        self.in_service >= self.timeout(id)
-    }
-
-    /// Returns a replica's heartbeat timeout. That of an unheard replica is guessed from the others.
-    pub(super) fn timeout(&self, id: i64) -> Duration {
-        let timeout = |sighting: &Sighting| sighting.heartbeat.timeout;
-        let own = self.newest(id).map(timeout);
-        own.or_else(|| self.sightings().map(timeout).max()).unwrap_or(TIMEOUT_DEFAULT)
-    }
-
-    /// Returns the in-service time since any node has heard a replica.
-    pub(super) fn idle(&self, id: i64) -> Option<Duration> {
-        self.sightings_of(id).map(|sighting| sighting.idle).min()
-    }
-
-    /// Like [`Observed::idle`], but a replica that no node knows has been silent for as long as they have served.
-    pub(super) fn silence(&self, id: i64) -> Duration {
-        self.idle(id).unwrap_or(self.in_service)
-    }
-
-    /// Returns whether some node has been hearing a replica without interruption for this long.
-    pub(super) fn is_steady(&self, id: i64, duration: Duration) -> bool {
-        self.sightings_of(id).any(|sighting| is_fresh(sighting) && sighting.steady >= duration)
-    }
-
     /// Returns whether a master that is starting may be given its current epoch. A broker that takes the role
     /// records the end of its log as the start of the epoch. If that differs from what its slaves have recorded,
     /// they discard the epoch's messages, or never replicate again.
     pub(super) fn may_resume_epoch(&self, master: i64) -> bool {
         let has_messages = |h: &Heartbeat| h.epoch >= self.group.master_epoch && h.max_offset > 0;
         let mut in_sync = self.group.sync_state_set.iter().flat_map(|id| self.sightings_of(*id));
-        self.sightings_of(master).any(is_fresh) && !in_sync.any(|sighting| has_messages(&sighting.heartbeat))
+        self.sightings_of(master).any(is_running)
+            && !in_sync.any(|sighting| has_messages(&sighting.heartbeat))
     }
 
     /// Returns the replicas that could take over right now.
     pub(super) fn candidates(&self) -> Vec<Candidate> {
         let candidate = |id: &i64| {
             // A node that was paused reads old heartbeats last, so the newest is not always the best.
-            let fresh = self.sightings_of(*id).filter(|sighting| is_fresh(sighting));
+            let fresh = self.sightings_of(*id).filter(|sighting| is_running(sighting));
             let best = fresh.map(|sighting| &sighting.heartbeat).max_by_key(|h| (h.epoch, h.max_offset))?;
             // After a restart, the best may be that of the earlier process.
             let best = if self.has_restarted(*id) { &self.newest(*id)?.heartbeat } else { best };
@@ -214,8 +137,8 @@ impl<'a> Observed<'a> {
     }
 
     /// Returns the current sightings of all processes with this broker name, known to the group or not.
-    pub(super) fn fresh_sightings(&self) -> impl Iterator<Item = &'a Sighting> {
-        self.sightings().filter(|sighting| is_fresh(sighting))
+    pub(super) fn running_sightings(&self) -> impl Iterator<Item = &'a Sighting> {
+        self.sightings().filter(|sighting| is_running(sighting))
     }
 
     /// Returns the brokers that are in the routes under this broker name, with their addresses.
@@ -292,7 +215,7 @@ impl<'a> Observed<'a> {
                     if is_known { is_beyond_next(heartbeat.epoch) } else { heartbeat.epoch > 0 }
                 };
                 self.registrations().any(|(_, live)| registered_epoch(live) > 0)
-                    || self.fresh_sightings().any(has_had_role)
+                    || self.running_sightings().any(has_had_role)
             }
             GroupPhase::Active | GroupPhase::Imported => {
                 let mut in_sync = group.sync_state_set.iter().flat_map(|id| self.sightings_of(*id));
@@ -302,11 +225,6 @@ impl<'a> Observed<'a> {
             }
         }
     }
-}
-
-/// Returns whether a sighting shows that the replica is running now.
-fn is_fresh(sighting: &Sighting) -> bool {
-    sighting.link == Link::Open && sighting.age < sighting.heartbeat.gap_max()
 }
 
 /// Returns the master epoch that a broker registered with: its `stateVersion`, which is 0 outside controller mode.

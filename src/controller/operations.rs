@@ -1,10 +1,11 @@
 //! The operator's commands: status, an immediate election, and import.
 
 use super::candidacy::{Objection, Target};
-use super::election::{self, NoElection, Update};
+use super::election::{self, Update};
 use super::observed::{NEXT_HEARTBEAT_WITHIN, Observed};
 use super::recovery::{self, ForeignGroup};
 use super::status::GroupStatus;
+use super::winner::{NoElection, Occasion};
 use super::{Caller, Controller, Error, RETRY_DELAY};
 use std::time::Duration;
 use storage::command::Name;
@@ -39,7 +40,7 @@ impl Controller {
             let result = if force {
                 recovery::force_election(seen, id, self.runtime.unix_ms())
             } else {
-                election::designated(seen, id, target)
+                election::hold(seen, Occasion::Designated { wanted: id, target })
             };
             match result {
                 Ok(update) => (Ok(Some(update.change.clone())), Some(update)),
@@ -58,7 +59,7 @@ impl Controller {
     ) -> Result<Option<Target>, Error> {
         self.await_catch_up(broker, NEXT_HEARTBEAT_WITHIN, caller, |seen, target| {
             matches!(
-                election::designated(seen, wanted, target),
+                election::hold(seen, Occasion::Designated { wanted, target }),
                 Err(NoElection::Unfit(_, Objection::Behind(_)))
             )
         })

@@ -1,14 +1,14 @@
 //! Rebuilds a group's state from outside sources: another controller, or the brokers themselves.
 
-use super::candidacy::ranked;
-use super::election::{self, MASTER_EPOCH_MARGIN, NoElection, Update};
+use super::election::{self, MASTER_EPOCH_MARGIN, Update};
 use super::observed::{Observed, Presence, registered_epoch};
 use super::replies::ReplicasInfo;
+use super::winner::{NoElection, Occasion};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use storage::command::{MASTER_ID, Name};
-use storage::controller::{ControlledGroup, ElectionReason, GroupChange, GroupNotes, GroupPhase, Replica};
+use storage::controller::{ControlledGroup, GroupChange, GroupNotes, GroupPhase, Replica};
 use storage::limits::NAME_BYTES_MAX;
 
 // Brokers that are down may know ids and epochs that nobody shows. Rebuilt state skips well past them.
@@ -153,7 +153,7 @@ fn keep_running_master(seen: &Observed<'_>, unix_ms: u64) -> Option<Update> {
     let since = if let GroupPhase::Restored { revision } = seen.group.phase { revision } else { 0 };
     let (address, live) =
         seen.registrations().find(|(_, live)| live.id == MASTER_ID && live.incarnation.index > since)?;
-    let heartbeats = seen.fresh_sightings().map(|sighting| &sighting.heartbeat);
+    let heartbeats = seen.running_sightings().map(|sighting| &sighting.heartbeat);
     let heartbeat = heartbeats.filter(|h| h.address == *address).max_by_key(|h| h.epoch)?;
     let id = heartbeat.id;
     let master_epoch = match (registered_epoch(live), seen.group.phase) {
@@ -197,18 +197,13 @@ pub(super) fn force_election(
         let rebuilt = rebuilt(seen, unix_ms);
         group = ControlledGroup { master: None, master_epoch, sync_state_set: BTreeSet::new(), ..rebuilt };
     }
-    let seen = seen.with_group(Arc::new(group));
-    let is_wanted = |id: i64| {
-        wanted.map_or(Some(id) != seen.group.master && !seen.is_excluded(id), |wanted| id == wanted)
-    };
-    let winner = ranked(&seen).into_iter().find(|c| is_wanted(c.id)).ok_or(NoElection::NoCandidate)?;
-    election::switch_over(&seen, &winner, None, ElectionReason::Forced)
+    election::hold(&seen.with_group(Arc::new(group)), Occasion::Forced { wanted })
 }
 
 /// Returns the group with all running brokers as replicas, and with unused ids and an unused set epoch.
 fn rebuilt(seen: &Observed<'_>, unix_ms: u64) -> ControlledGroup {
     let mut group = (*seen.group).clone();
-    for heartbeat in seen.fresh_sightings().map(|sighting| &sighting.heartbeat).filter(|h| h.id >= 1) {
+    for heartbeat in seen.running_sightings().map(|sighting| &sighting.heartbeat).filter(|h| h.id >= 1) {
         if group.is_absent() {
             group.cluster = heartbeat.cluster.clone();
         }

@@ -85,6 +85,6 @@ pub(super) fn check_silence(
 
 /// Checks that another replica has been heard throughout `duration`.
 fn check_witness(seen: &Observed<'_>, master: i64, duration: Duration) -> Result<(), Objection> {
-    let has_witness = seen.group.replicas.keys().any(|id| *id != master && seen.is_steady(*id, duration));
+    let has_witness = seen.group.replicas.keys().any(|id| *id != master && seen.has_run_for(*id, duration));
     if has_witness { Ok(()) } else { Err(Objection::NoWitness) }
 }

@@ -2,7 +2,7 @@
 //! the log, or its tail.
 
 use super::observed::Observed;
-use crate::liveness::{Heartbeat, Link, STARTING_GAPS};
+use crate::liveness::Heartbeat;
 use storage::controller::{Candidate, GroupPhase};
 use storage::deliberate_bug::Bug;
 
@@ -26,34 +26,32 @@ pub(super) fn is_news(seen: &Observed<'_>, id: i64) -> bool {
     let has_copy_to_lose = group.sync_state_set.contains(&id) && group.replicas.len() > 1;
     is_watched && has_copy_to_lose && seen.table.keeps_group_notes() && !seen.is_outdated() && !seen.has_restarted(id)
         // No broker starts that fast, so the request was delayed.
-        && !seen.is_beating(id)
+        && !seen.has_current_offset(id)
         && !Bug::RestartIsTrusted.is_on()
 }
 
 /// Returns the first candidate that is a member and has run without a break.
 pub(super) fn unbroken(seen: &Observed<'_>, candidates: &[Candidate]) -> Option<Candidate> {
-    candidates
-        .iter()
-        .copied()
-        .find(|c| c.is_in_sync && !seen.has_restarted(c.id) && seen.is_heard_lately(c.id))
+    candidates.iter().copied().find(|c| c.is_in_sync && !seen.has_restarted(c.id) && seen.is_responsive(c.id))
 }
 
 /// Returns a restarted slave that has the log of its running master.
 pub(super) fn caught_up(seen: &Observed<'_>) -> Option<i64> {
-    let offset =
-        |id| seen.newest(id).filter(|_| seen.is_beating(id)).map(|sighting| sighting.heartbeat.max_offset);
+    let offset = |id| {
+        seen.newest(id).filter(|_| seen.has_current_offset(id)).map(|sighting| sighting.heartbeat.max_offset)
+    };
     let target = offset(seen.group.master?)?;
     seen.group.notes.restarted.iter().copied().find(|id| offset(*id) >= Some(target))
 }
 
 /// Returns whether a starting replica may become a slave. Its master may be restarting too, with a shorter log.
 pub(super) fn may_follow(seen: &Observed<'_>, id: i64) -> bool {
-    !seen.has_restarted(id) || seen.group.master.is_some_and(|master| seen.is_heard_lately(master))
+    !seen.has_restarted(id) || seen.group.master.is_some_and(|master| seen.is_responsive(master))
 }
 
 /// Returns the reason not to elect this replica yet.
 pub(super) fn hold(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
-    let has_waited = |member: &i64| seen.is_steady(*member, seen.timeout(*member) * WAIT_TIMEOUTS);
+    let has_waited = |member: &i64| seen.has_run_for(*member, seen.timeout(*member) * WAIT_TIMEOUTS);
     doubt(seen, id).filter(|doubt| match doubt {
         Doubt::Missing(_) => {
             !seen.group.notes.restarted.iter().any(has_waited)
@@ -89,17 +87,7 @@ fn doubt(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
     let last_epoch = group.notes.adopted_epoch.unwrap_or(group.master_epoch - 1);
     let counts = |h: &&Heartbeat| is_member(h.id) || h.epoch >= last_epoch;
     let longest =
-        others.clone().filter_map(|other| returned(seen, other)).filter(counts).max_by_key(|h| h.max_offset);
+        others.clone().filter_map(|other| seen.returned(other)).filter(counts).max_by_key(|h| h.max_offset);
     let longer = longest.filter(|h| h.max_offset > own).map(|h| Doubt::LongerLog(h.id));
-    longer.or_else(|| others.clone().find(|other| returned(seen, *other).is_none()).map(Doubt::Missing))
-}
-
-/// Returns the last heartbeat of a replica that is running, or is waiting for a role.
-fn returned<'a>(seen: &Observed<'a>, id: i64) -> Option<&'a Heartbeat> {
-    let is_open = seen.sightings_of(id).any(|s| s.link == Link::Open && s.age < STARTING_GAPS.end);
-    // A member's restart is recorded. Without one, a gap means that its host is gone or hung, whatever its connection
-    // says, and that its log may have grown since its last heartbeat.
-    let may_be_starting = seen.has_restarted(id) || !seen.group.sync_state_set.contains(&id);
-    let is_back = is_open && (may_be_starting || seen.is_heard_lately(id));
-    seen.newest(id).filter(|_| is_back).map(|sighting| &sighting.heartbeat)
+    longer.or_else(|| others.clone().find(|other| seen.returned(*other).is_none()).map(Doubt::Missing))
 }

@@ -2,9 +2,10 @@
 //! Java, and its checks are made in the same order.
 
 use super::candidacy::{Target, false_newcomers};
-use super::election::{self, NoElection, Update};
+use super::election::{self, Update};
 use super::observed::{Observed, Presence};
 use super::request::{GroupRequest, SyncStateSet};
+use super::winner::{NoElection, Occasion};
 use super::{fence, replies, restarts};
 use crate::remoting::protocol::Reply;
 use crate::remoting::wire::codes::result;
@@ -54,7 +55,7 @@ impl Decision {
     }
 }
 
-/// For `target`, see [`election::designated`].
+/// For `target`, see [`Occasion::Designated`].
 pub(super) fn decide(seen: &Observed<'_>, request: &GroupRequest, target: Option<Target>) -> Decision {
     let named = |decision: Decision, cluster: &str| Decision {
         reply: decision.reply.with("clusterName", cluster).with("brokerName", seen.broker),
@@ -72,8 +73,10 @@ pub(super) fn decide(seen: &Observed<'_>, request: &GroupRequest, target: Option
             named(register(seen, cluster, *id, address), cluster)
         }
         GroupRequest::ReplicaInfo => replica_info(seen).into(),
-        GroupRequest::Elect(id) => election_result(seen, election::requested(seen, *id)),
-        GroupRequest::Designate(id) => election_result(seen, election::designated(seen, Some(*id), target)),
+        GroupRequest::Elect(id) => election_result(seen, election::hold(seen, Occasion::Requested(*id))),
+        GroupRequest::Designate(id) => {
+            election_result(seen, election::hold(seen, Occasion::Designated { wanted: Some(*id), target }))
+        }
         GroupRequest::AlterSet { master, master_epoch, set } if seen.group.notes.fence.is_some() => {
             let is_from_master =
                 (seen.group.master, seen.group.master_epoch) == (Some(*master), *master_epoch);

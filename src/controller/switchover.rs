@@ -2,10 +2,11 @@
 //! ends it even if the operator has gone.
 
 use super::candidacy::{Objection, Target, may_win, ranked, veto};
-use super::election::{self, NoElection, Update};
+use super::election::{self, Update};
 use super::inquiry::Inquiry;
 use super::observed::Observed;
 use super::operations::explain;
+use super::winner::{NoElection, Occasion};
 use super::{Brokers, Caller, Controller, Error, RETRY_DELAY, fence, recovery};
 use crate::liveness::Survey;
 use futures_util::future::{FutureExt, join};
@@ -66,7 +67,7 @@ fn begin(
             "a switchover of {broker} to replica {winner} is in progress; wait for it to end"
         ));
     }
-    let elected = match election::designated(seen, id, target) {
+    let elected = match election::hold(seen, Occasion::Designated { wanted: id, target }) {
         Ok(elected) => elected,
         Err(NoElection::MasterStays) => return Ok(None),
         Err(why) => return Err(explain(why, broker, id, false)),
@@ -97,7 +98,7 @@ impl Controller {
             let result = if force {
                 recovery::force_election(seen, id, self.runtime.unix_ms())
             } else {
-                election::designated(seen, id, target)
+                election::hold(seen, Occasion::Designated { wanted: id, target })
             };
             let (winner, refusal) = match result {
                 Ok(update) => (update.group.master, None),
@@ -195,7 +196,7 @@ impl Controller {
         caller: &Caller<'_>,
     ) -> Result<Option<Target>, Error> {
         self.await_catch_up(broker, CATCH_UP_WAIT, caller, |seen, target| {
-            let result = election::designated(seen, id, target);
+            let result = election::hold(seen, Occasion::Designated { wanted: id, target });
             matches!(result, Err(NoElection::Unfit(_, Objection::Behind(_) | Objection::Unheard(_))))
         })
         .await

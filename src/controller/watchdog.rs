@@ -5,7 +5,6 @@ use super::election::{self, Update};
 use super::observed::{Observed, Presence};
 use super::replacement::{Memory, Objection, may_replace};
 use super::{departure, fence, recovery, restarts};
-use crate::liveness::Link;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::command::Name;
@@ -57,16 +56,9 @@ pub(super) fn is_suspect(local: &Observed<'_>) -> bool {
                 || local
                     .group
                     .master
-                    .is_some_and(|id| is_overdue(local, id) || !local.group.notes.restarted.is_empty())
+                    .is_some_and(|id| local.is_fading(id) || !local.group.notes.restarted.is_empty())
         }
     }
-}
-
-/// Returns whether a replica has no connection on which it was heard within half its timeout.
-fn is_overdue(seen: &Observed<'_>, id: i64) -> bool {
-    !seen
-        .sightings_of(id)
-        .any(|sighting| sighting.link == Link::Open && sighting.idle < sighting.heartbeat.timeout / 2)
 }
 
 impl Watchdog {
@@ -89,7 +81,7 @@ impl Watchdog {
         self.dead_masters.clear();
         self.held.clear();
         // Masters time out one after another, so count them before the first one does.
-        let fading = suspects.iter().filter(|seen| is_fading(seen)).count();
+        let fading = suspects.iter().filter(|seen| has_fading_master(seen)).count();
         if fading >= MASS_SILENCE_MIN && fading * 2 > pass.masters {
             self.mass_silence_at = Some(pass.now);
         }
@@ -150,8 +142,8 @@ fn trust_again(seen: &Observed<'_>) -> Option<Update> {
 }
 
 /// Returns whether a master is on its way to timing out, in a group that could then fail over.
-fn is_fading(seen: &Observed<'_>) -> bool {
-    let is_fading = |id: i64| is_overdue(seen, id) && seen.presence(id) != Presence::Disconnected;
+fn has_fading_master(seen: &Observed<'_>) -> bool {
+    let is_fading = |id: i64| seen.is_fading(id) && seen.presence(id) != Presence::Disconnected;
     seen.group.phase == GroupPhase::Active
         && seen.group.master.is_some_and(is_fading)
         && !seen.candidates().is_empty()

@@ -6,7 +6,7 @@ use crate::controller::maintenance::{Order, plan};
 use storage::directives::Directive::{self, Exclude, Pause, Stop};
 use storage::directives::SetDirective;
 
-fn directed(group: &ControlledGroup, directives: &[Directive]) -> Fleet {
+pub(super) fn directed(group: &ControlledGroup, directives: &[Directive]) -> Fleet {
     let mut fleet = Fleet::new(1, group);
     for (index, &directive) in (50..).zip(directives) {
         let set =

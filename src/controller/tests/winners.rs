@@ -2,8 +2,9 @@
 
 use super::{Fleet, NOW, TIMEOUT, closed, decide, heard, ms, three};
 use crate::controller::candidacy::Objection;
-use crate::controller::election::{NoElection, designated};
+use crate::controller::election::hold;
 use crate::controller::recovery::force_election;
+use crate::controller::winner::{NoElection, Occasion};
 use crate::liveness::Sighting;
 
 fn at(offset: i64, mut sighting: Sighting) -> Sighting {
@@ -13,8 +14,9 @@ fn at(offset: i64, mut sighting: Sighting) -> Sighting {
 
 /// Returns the objection to an operator's election of replica 2, without and with `--force`.
 fn objections(fleet: &Fleet, sightings: &[Sighting]) -> [Option<Objection>; 2] {
-    let results =
-        fleet.apply(sightings, |seen| [designated(seen, Some(2), None), force_election(seen, Some(2), 0)]);
+    let results = fleet.apply(sightings, |seen| {
+        [hold(seen, Occasion::Designated { wanted: Some(2), target: None }), force_election(seen, Some(2), 0)]
+    });
     results.map(|result| match result {
         Ok(update) if update.group.master == Some(2) => None,
         Err(NoElection::Unfit(2, why)) => Some(why),

@@ -1,0 +1,120 @@
+//! Whether a replica is running. How much silence a decision tolerates depends on what a mistake would cost:
+//!
+//! | test | silence below | what it decides |
+//! | --- | --- | --- |
+//! | `has_current_offset` | one heartbeat | whether its offset may be compared with another's |
+//! | `is_responsive` | a quarter of its timeout | whether a planned step may count on it |
+//! | not `is_fading` | half | whether a master needs no closer watch |
+//! | `is_running` | three quarters | whether it can win a failover, or witness a master's silence |
+//! | `is_alive` | its timeout | whether it keeps its role, its id and its address |
+
+use super::Observed;
+use crate::controller::request::TIMEOUT_DEFAULT;
+use crate::liveness::{Heartbeat, Link, STARTING_GAPS, Sighting};
+use std::time::Duration;
+use storage::controller::GroupPhase;
+
+/// A running broker sends a heartbeat every second, so its next one arrives within this time.
+pub(crate) const NEXT_HEARTBEAT_WITHIN: Duration = Duration::from_millis(1_500);
+
+/// Whether a replica is alive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Presence {
+    /// Some node has heard it within its timeout.
+    Alive,
+    /// It has closed a connection, and has none left to any node that answered.
+    Disconnected,
+    /// No node has heard it within its timeout.
+    Silent,
+}
+
+impl<'a> Observed<'a> {
+    /// Returns whether a replica is connected, and has missed no heartbeat.
+    pub(crate) fn has_current_offset(&self, id: i64) -> bool {
+        self.sightings_of(id).any(|sighting| is_running(sighting) && sighting.age < NEXT_HEARTBEAT_WITHIN)
+    }
+
+    /// Like [`Observed::has_current_offset`], but allows for a pause of the nodes, and for rarer heartbeats.
+    pub(crate) fn is_responsive(&self, id: i64) -> bool {
+        self.idle(id).is_some_and(|idle| idle < self.responsive_within(id))
+    }
+
+    pub(crate) fn responsive_within(&self, id: i64) -> Duration {
+        (self.timeout(id) / 4).max(NEXT_HEARTBEAT_WITHIN)
+    }
+
+    /// Returns whether a replica has no connection on which it was heard within half its timeout.
+    pub(crate) fn is_fading(&self, id: i64) -> bool {
+        !self.sightings_of(id).any(|s| s.link == Link::Open && s.idle < s.heartbeat.timeout / 2)
+    }
+
+    pub(crate) fn presence(&self, id: i64) -> Presence {
+        let recent = self.sightings_of(id).filter(|sighting| sighting.idle < sighting.heartbeat.timeout);
+        let any = |link| recent.clone().any(|sighting| sighting.link == link);
+        if any(Link::Open) {
+            Presence::Alive
+        } else if any(Link::ClosedByPeer) {
+            Presence::Disconnected
+        } else if any(Link::Lost) {
+            Presence::Alive
+        } else {
+            Presence::Silent
+        }
+    }
+
+    pub(crate) fn is_alive(&self, id: i64) -> bool {
+        self.presence(id) == Presence::Alive
+    }
+
+    /// Returns the master's presence. Its silence means nothing until it has had time to reach the nodes.
+    pub(crate) fn master_presence(&self) -> Option<Presence> {
+        let master = self.group.master?;
+        let is_awaited = self.group.phase == GroupPhase::Imported || !self.has_waited_for(master);
+        Some(match self.presence(master) {
+            Presence::Silent if is_awaited => Presence::Alive,
+            presence => presence,
+        })
+    }
+
+    /// Returns whether some node has been in service long enough to have heard a replica like this one.
+    pub(crate) fn has_waited_for(&self, id: i64) -> bool {
+        self.in_service >= self.timeout(id)
+    }
+
+    /// Returns a replica's heartbeat timeout. That of an unheard replica is guessed from the others.
+    pub(crate) fn timeout(&self, id: i64) -> Duration {
+        let timeout = |sighting: &Sighting| sighting.heartbeat.timeout;
+        let own = self.newest(id).map(timeout);
+        own.or_else(|| self.sightings().map(timeout).max()).unwrap_or(TIMEOUT_DEFAULT)
+    }
+
+    /// Returns the in-service time since any node has heard a replica.
+    pub(crate) fn idle(&self, id: i64) -> Option<Duration> {
+        self.sightings_of(id).map(|sighting| sighting.idle).min()
+    }
+
+    /// Like [`Observed::idle`], but a replica that no node knows has been silent for as long as they have served.
+    pub(crate) fn silence(&self, id: i64) -> Duration {
+        self.idle(id).unwrap_or(self.in_service)
+    }
+
+    /// Returns whether some node has been hearing a replica without interruption for this long.
+    pub(crate) fn has_run_for(&self, id: i64, duration: Duration) -> bool {
+        self.sightings_of(id).any(|sighting| is_running(sighting) && sighting.steady >= duration)
+    }
+
+    /// Returns the last heartbeat of a replica that is responsive, or is waiting for a role.
+    pub(crate) fn returned(&self, id: i64) -> Option<&'a Heartbeat> {
+        let is_open = self.sightings_of(id).any(|s| s.link == Link::Open && s.age < STARTING_GAPS.end);
+        // A member's restart is recorded. Without one, a gap means that its host is gone or hung, whatever its
+        // connection says, and that its log may have grown since its last heartbeat.
+        let may_be_starting = self.has_restarted(id) || !self.group.sync_state_set.contains(&id);
+        let is_back = is_open && (may_be_starting || self.is_responsive(id));
+        self.newest(id).filter(|_| is_back).map(|sighting| &sighting.heartbeat)
+    }
+}
+
+/// Returns whether a sighting shows that the replica is running now.
+pub(super) fn is_running(sighting: &Sighting) -> bool {
+    sighting.link == Link::Open && sighting.age < sighting.heartbeat.gap_max()
+}

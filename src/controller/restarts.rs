@@ -3,8 +3,10 @@
 
 use super::observed::Observed;
 use crate::liveness::Heartbeat;
-use storage::controller::{Candidate, GroupPhase};
+use storage::controller::{Candidate, GroupChange, GroupPhase};
 use storage::deliberate_bug::Bug;
+use storage::outcome::Event;
+use storage::route_info::Section;
 
 /// How many heartbeat timeouts a restarted member waits for the other replicas.
 pub(super) const WAIT_TIMEOUTS: u32 = 6;
@@ -65,7 +67,7 @@ pub(super) fn hold(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
 pub(super) fn is_unclean(seen: &Observed<'_>, id: i64) -> bool {
     seen.has_lost_log(id)
         || doubt(seen, id).is_some_and(|doubt| match doubt {
-            Doubt::Missing(other) => seen.group.sync_state_set.contains(&other),
+            Doubt::Missing(other) => seen.group.sync_state_set.contains(&other) || may_have_shrunk(seen, id),
             Doubt::LongerLog(_) => true,
         })
 }
@@ -78,16 +80,35 @@ fn doubt(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
     }
     let own = seen.newest(id)?.heartbeat.max_offset;
     let is_member = |other: i64| group.sync_state_set.contains(&other);
-    let others = group
-        .replicas
-        .keys()
-        .copied()
-        .filter(|other| *other != id && (is_member(*other) || group.sync_state_set.len() == 1));
+    // An outsider matters if no other member can vouch for the log, or if there is no log at all.
+    let others =
+        group.replicas.keys().copied().filter(|other| {
+            *other != id && (is_member(*other) || group.sync_state_set.len() == 1 || own <= 0)
+        });
     // Losing the master started the current epoch. A longer log of an earlier master may be an unacknowledged tail.
     let last_epoch = group.notes.adopted_epoch.unwrap_or(group.master_epoch - 1);
-    let counts = |h: &&Heartbeat| is_member(h.id) || h.epoch >= last_epoch;
+    let counts = |h: &&Heartbeat| {
+        h.max_offset > own && (is_member(h.id) || h.epoch >= last_epoch || may_have_shrunk(seen, id))
+    };
     let longest =
         others.clone().filter_map(|other| seen.returned(other)).filter(counts).max_by_key(|h| h.max_offset);
-    let longer = longest.filter(|h| h.max_offset > own).map(|h| Doubt::LongerLog(h.id));
+    let longer = longest.map(|h| Doubt::LongerLog(h.id));
     longer.or_else(|| others.clone().find(|other| seen.returned(*other).is_none()).map(Doubt::Missing))
+}
+
+/// Returns whether a member's log is empty, or may be shorter than the winner's was at the last election.
+fn may_have_shrunk(seen: &Observed<'_>, id: i64) -> bool {
+    let Some(own) = seen.newest(id).map(|sighting| sighting.heartbeat.max_offset) else { return false };
+    own <= 0 || seen.group.notes.elected.is_some() && winning_offset(seen).is_none_or(|offset| own < offset)
+}
+
+/// Returns the winner's offset at the group's last election, unless the history has dropped that.
+fn winning_offset(seen: &Observed<'_>) -> Option<i64> {
+    seen.table.history_section(Section::Brokers).rev().find_map(|record| {
+        let Event::GroupChanged { broker, change } = &record.event else { return None };
+        let GroupChange::MasterElected(won) = &**change else { return None };
+        // The first election can precede the winner's first heartbeat.
+        (broker == seen.broker)
+            .then(|| won.candidates.iter().find(|c| c.id == won.id).map_or(0, |c| c.max_offset))
+    })
 }

@@ -55,6 +55,7 @@ pub(crate) struct ReplicaStatus {
     pub(crate) epoch: Option<i32>,
     pub(crate) max_offset: Option<i64>,
     /// How far the commit log is behind the master's. The two heartbeats may be up to a second apart.
+    /// Absent if a replica outside the set is ahead, because its log may be another one.
     pub(crate) lag_bytes: Option<i64>,
 }
 
@@ -87,6 +88,7 @@ impl GroupStatus {
                 max_offset,
                 lag_bytes: master_offset
                     .zip(max_offset)
+                    .filter(|(master, own)| own <= master || group.sync_state_set.contains(&id))
                     .map(|(master, own)| master.saturating_sub(own).max(0)),
             }
         });

@@ -123,9 +123,19 @@ struct Tracked {
     steady_since: Duration,
     /// Whether two heartbeats since then were closer together than a starting broker's.
     is_regular: bool,
+    /// Whether the last heartbeat's offsets suggested a lost log, believed or not.
+    was_odd: bool,
 }
 
 impl Tracked {
+    /// A broker reads its two offsets at different times, so under load one heartbeat can suggest a lost log. That
+    /// counts if it repeats, or if the process may be a new one, which asks for an election after a single heartbeat.
+    fn take(&mut self, session: SessionId, heartbeat: Heartbeat) {
+        let was_odd = std::mem::replace(&mut self.was_odd, heartbeat.has_lost_log);
+        let has_lost_log = heartbeat.has_lost_log && (was_odd || !self.connections.contains(&session));
+        self.heartbeat = Heartbeat { has_lost_log, ..heartbeat };
+    }
+
     /// Accounts for the gap before a heartbeat that arrives `now`.
     fn note_gap(&mut self, now: Moment) {
         let gap = now.real.saturating_duration_since(self.heard.real);
@@ -177,7 +187,7 @@ impl Replicas {
         }
         match self.groups.get_mut(broker).and_then(|group| group.iter_mut().find(|t| is_sender(t))) {
             Some(tracked) => {
-                tracked.heartbeat = heartbeat;
+                tracked.take(session, heartbeat);
                 tracked.note_gap(now);
                 tracked.connections.insert(session);
                 tracked.link = Link::Open;
@@ -206,6 +216,7 @@ impl Replicas {
         self.count += 1;
         self.names_bytes += bytes;
         self.groups.entry(broker.clone()).or_default().push(Tracked {
+            was_odd: heartbeat.has_lost_log,
             heartbeat,
             connections: BTreeSet::from([session]),
             link: Link::Open,

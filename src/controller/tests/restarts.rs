@@ -103,3 +103,39 @@ fn lone_master_does_not_win_with_less_than_a_slave_of_its_epoch() {
         Some(2)
     );
 }
+
+fn wiped(id: i64) -> Sighting {
+    let mut sighting = back(id, 0);
+    sighting.heartbeat.epoch = -1;
+    sighting
+}
+
+#[test]
+fn empty_replica_does_not_win_beside_any_log() {
+    for members in [&[1][..], &[1, 2]] {
+        let group =
+            ControlledGroup { sync_state_set: members.iter().copied().collect(), master_epoch: 5, ..three() };
+        let fleet = Fleet::new(1, &restart(group, members, &[]));
+        // The epoch file may have survived.
+        for empty in [wiped(1), back(1, 0)] {
+            let sightings = [empty, wiped(2), heard(3, 0)];
+            assert_eq!(fleet.elect(1, &sightings), None, "{members:?}");
+            assert_eq!(fleet.problem(0, &sightings).unwrap(), "log-lost");
+            let forced = fleet.apply(&sightings, |seen| recovery::force_election(seen, None, 0));
+            assert_eq!(forced.unwrap().group.master, Some(3));
+        }
+        assert_eq!(fleet.elect(1, &[1, 2, 3].map(wiped)), Some((1, 7)), "no replica has a message");
+
+        assert_eq!(fleet.elect(1, &[wiped(1), wiped(2)]), None, "replica 3 may have a log");
+        let waited = [Sighting { steady: ms(NOW), ..wiped(1) }, wiped(2)];
+        let change = fleet.ask(&GroupRequest::Elect(1), &waited).update.unwrap().change;
+        assert!(matches!(change, GroupChange::MasterElected(won) if won.is_unclean));
+    }
+}
+
+#[test]
+fn outsider_with_a_longer_log_is_not_shown_as_caught_up() {
+    let fleet = Fleet::new(1, &ControlledGroup { sync_state_set: [1, 2].into(), ..three() });
+    let status = fleet.apply(&[back(1, 50), back(2, 60), back(3, 60)], |seen| GroupStatus::of(seen, 0));
+    assert_eq!(Vec::from_iter(status.replicas.iter().map(|r| r.lag_bytes)), [Some(0), Some(0), None]);
+}

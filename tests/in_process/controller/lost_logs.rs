@@ -43,3 +43,43 @@ async fn newcomer_joins_the_set_only_once_its_heartbeats_show_the_log() {
     };
     assert_eq!(tokio::join!(propose(4), load).0, 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn one_odd_heartbeat_of_a_running_replica_is_no_lost_log() {
+    let nodes = cluster(1).await;
+    for (name, has_reconnected, code) in [("running", false, 0), ("restarted", true, 2012)] {
+        let [_master, slave] = super::broker::group(&[nodes[0].address()], name, super::TIMEOUT).await;
+        slave.hang().await;
+        if has_reconnected {
+            slave.kill().await;
+        }
+        let odd = super::broker::Identity { max_offset: 100, confirm_offset: 200, ..slave.identity() };
+        slave.done(&odd.heartbeat()).await;
+        let reply = slave.ask(&odd.designate()).await;
+        assert_eq!(reply.code, code, "{reply:?}");
+        assert_eq!(reply.remark.unwrap_or_default().contains("lost its commit log"), has_reconnected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn winner_that_returns_with_less_than_it_won_with_does_not_win_again() {
+    let nodes = cluster(1).await;
+    let [old, winner] = group(&nodes).await;
+    old.update(|me| me.max_offset = 600).await;
+    winner.update(|me| me.max_offset = 500).await;
+    old.kill().await;
+    until_master(&nodes[0], Some(2)).await;
+    winner.take_role().await;
+    winner.kill().await;
+    super::outlast_timeout().await;
+    winner.update(|me| me.max_offset = 499).await;
+    for replica in [&winner, &old] {
+        replica.done(&replica.identity().register()).await;
+        replica.resume().await;
+    }
+    assert_eq!(winner.ask(&winner.identity().elect()).await.code, 2012);
+    // The rest of the old master's log was never acknowledged.
+    winner.update(|me| me.max_offset = 500).await;
+    winner.done(&winner.identity().elect()).await;
+    assert!(super::elections(&nodes[0]).last().is_some_and(|won| won.id == 2 && !won.is_unclean));
+}

@@ -1,12 +1,17 @@
 //! The controller's questions to brokers. Each returns `None` if the broker refuses it or does not answer in time.
 
+use crate::remoting::protocol::body::each_entry;
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::result::SUCCESS;
+use crate::remoting::wire::json::Reader;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::time::Duration;
+use storage::command::Name;
 
+const GET_ALL_TOPIC_CONFIG: i32 = 21;
 const GET_BROKER_CONFIG: i32 = 26;
 const GET_BROKER_HA_STATUS: i32 = 907;
 const GET_BROKER_EPOCH_CACHE: i32 = 1007;
@@ -62,6 +67,43 @@ pub(super) async fn set_size(brokers: &dyn Brokers, address: &str) -> Option<usi
 pub(super) async fn max_offset(brokers: &dyn Brokers, address: &str) -> Option<i64> {
     serde_json::from_slice::<Value>(&ask(brokers, address, GET_BROKER_EPOCH_CACHE).await?).ok()?["maxOffset"]
         .as_i64()
+}
+
+/// What clients see of a topic.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Topic {
+    read_queues: Option<i64>,
+    write_queues: Option<i64>,
+    permission: Option<i64>,
+}
+
+pub(super) async fn topics(brokers: &dyn Brokers, address: &str) -> Option<BTreeMap<Name, Topic>> {
+    let body = ask(brokers, address, GET_ALL_TOPIC_CONFIG).await?;
+    // The table can have many megabytes.
+    raft::background(move || parse_topics(&String::from_utf8_lossy(&body))).await.ok()?
+}
+
+fn parse_topics(text: &str) -> Option<BTreeMap<Name, Topic>> {
+    let mut table = None;
+    let parsed = each_entry(&mut Reader::new(text), |key, reader| {
+        if key != "topicConfigTable" {
+            return reader.skip();
+        }
+        let table = table.insert(BTreeMap::new());
+        each_entry(reader, |name, reader| {
+            let topic: &mut Topic = table.entry(name.into()).or_default();
+            each_entry(reader, |field, reader| {
+                match field {
+                    "readQueueNums" => topic.read_queues = reader.int()?,
+                    "writeQueueNums" => topic.write_queues = reader.int()?,
+                    "perm" => topic.permission = reader.int()?,
+                    _ => reader.skip()?,
+                }
+                Ok(())
+            })
+        })
+    });
+    parsed.ok().and(table)
 }
 
 async fn ask(brokers: &dyn Brokers, address: &str, code: i32) -> Option<Bytes> {

@@ -3,8 +3,10 @@
 use super::Controller;
 use super::brokers::{self, BrokerSettings, Brokers};
 use super::observed::Observed;
+use super::topics::{self, Difference};
 use std::ops::Range;
 use storage::command::Name;
+use storage::controller::ControlledGroup;
 
 /// The header versions before 5.1.4. Such a master shows its fence only when it is asked.
 const CONFIRMS_ONLY_IF_ASKED: Range<i32> = 1..441;
@@ -12,6 +14,9 @@ const CONFIRMS_ONLY_IF_ASKED: Range<i32> = 1..441;
 /// The brokers' answers.
 #[derive(Debug, Default)]
 pub(super) struct Inquiry {
+    /// The replica whose topics were awaited.
+    pub(super) winner: Option<i64>,
+    pub(super) topics: Option<Difference>,
     /// The master's.
     pub(super) settings: Option<BrokerSettings>,
     /// See [`Controller::baseline`].
@@ -38,6 +43,11 @@ impl Inquiry {
 
     /// Returns why the switchover is not lossless.
     pub(super) fn risk(&self, is_fenced: bool) -> Option<String> {
+        let to_topics = topics::risk(self.topics.as_ref()).filter(|_| is_fenced);
+        self.risk_to_messages(is_fenced).into_iter().chain(to_topics).reduce(|a, b| format!("{a}. Also, {b}"))
+    }
+
+    fn risk_to_messages(&self, is_fenced: bool) -> Option<String> {
         let why = match self.settings {
             _ if !is_fenced => "no master is fenced",
             None => "the master did not tell whether it has allAckInSyncStateSet=true, which the fence needs",
@@ -49,9 +59,16 @@ impl Inquiry {
 }
 
 impl Controller {
-    pub(super) async fn inquire(&self, brokers: &dyn Brokers, broker: &Name) -> Inquiry {
+    pub(super) async fn inquire(
+        &self,
+        brokers: &dyn Brokers,
+        broker: &Name,
+        group: &ControlledGroup,
+        winner: i64,
+    ) -> Inquiry {
+        let topics = topics::await_copy(brokers, group, winner).await;
         let settings = self.master_settings(brokers, broker).await;
-        Inquiry { settings, baseline: self.baseline(brokers, broker).await }
+        Inquiry { winner: Some(winner), topics, settings, baseline: self.baseline(brokers, broker).await }
     }
 
     pub(super) async fn master_settings(

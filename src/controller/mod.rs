@@ -13,7 +13,7 @@
 //! - `replacement`, `departure`, `candidacy`, `restarts`: whether a master may be replaced, and whether a replica may win.
 //! - `rules`, `winner`, `election`, `fence`, `recovery`: the decisions, as pure functions.
 //! - `leader`: the leader's task, around the pure `watchdog` and `notifier`.
-//! - `brokers`: the questions to brokers, which `inquiry`, `fence_probe` and `stopping_masters` ask.
+//! - `brokers`: the questions to brokers, which `inquiry`, `topics`, `fence_probe` and `stopping_masters` ask.
 //! - `operations`, `switchover`, `maintenance`, `status`, `alerts`: what operators do and see.
 //!
 //! `docs/design/controller.md` gives the reasons.
@@ -42,6 +42,7 @@ mod stopping_masters;
 mod switchover;
 #[cfg(test)]
 mod tests;
+mod topics;
 mod watchdog;
 mod winner;
 

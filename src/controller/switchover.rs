@@ -6,11 +6,12 @@ use super::election::{self, Update};
 use super::inquiry::Inquiry;
 use super::observed::Observed;
 use super::operations::explain;
-use super::winner::{NoElection, Occasion};
-use super::{Brokers, Caller, Controller, Error, RETRY_DELAY, fence, recovery};
+use super::winner::{self, NoElection, Occasion};
+use super::{Brokers, Caller, Controller, Error, RETRY_DELAY, fence, recovery, topics};
 use crate::liveness::Survey;
 use futures_util::future::{FutureExt, join};
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 use std::time::Duration;
 use storage::RouteInfo;
 use storage::command::Name;
@@ -91,7 +92,9 @@ impl Controller {
         caller: &Caller<'_>,
     ) -> Result<(Preview, Option<String>), Error> {
         let (is_fenced, force) = (manner == Manner::Fenced, manner == Manner::Forced);
-        let inquiry = if is_fenced { self.inquire(brokers, broker).await } else { Inquiry::default() };
+        let inquiry =
+            if is_fenced { self.prepare(brokers, broker, id, caller).await? } else { Inquiry::default() };
+        let id = id.or(inquiry.winner);
         let caller = &caller.with_time(CATCH_UP_WAIT + ALLOWANCE);
         let target = self.await_fit_winner(broker, id, caller).await?;
         let describe = |seen: &Observed<'_>| {
@@ -150,7 +153,8 @@ impl Controller {
         id: Option<i64>,
         caller: &Caller<'_>,
     ) -> Result<(Option<GroupChange>, Option<String>), Error> {
-        let inquiry = self.inquire(brokers, broker).await;
+        let mut inquiry = self.prepare(brokers, broker, id, caller).await?;
+        let id = id.or(inquiry.winner);
         let caller = &caller.with_time(CATCH_UP_WAIT + ALLOWANCE);
         let target = self.await_fit_winner(broker, id, caller).await?;
         let decide = |seen: &Observed<'_>| {
@@ -169,12 +173,39 @@ impl Controller {
             }
         };
         let change = join(ending.inspect(|_| done.cancel()), probing).await.0?;
+        // Topics can change during the fence. The old master keeps its own for 3 s after it has become a slave.
+        inquiry.topics = topics::compare(brokers, &group, fence.winner).await;
+        let risk = inquiry.risk(true);
         if !self.await_service(brokers, broker).await {
-            let why =
-                format!("{change}. It does not accept messages yet; see `raft-namesrv controller status`");
+            let risk = risk.map(|risk| format!("; {risk}")).unwrap_or_default();
+            let why = format!(
+                "{change}{risk}. It does not accept messages yet; see `raft-namesrv controller status`"
+            );
             return Err(Error::Refused(why));
         }
-        Ok((Some(change), inquiry.risk(true)))
+        Ok((Some(change), risk))
+    }
+
+    /// Picks the winner and asks the brokers, unless no fence can follow.
+    async fn prepare(
+        &self,
+        brokers: &dyn Brokers,
+        broker: &Name,
+        wanted: Option<i64>,
+        caller: &Caller<'_>,
+    ) -> Result<Inquiry, Error> {
+        let pick = |seen: &Observed<'_>| {
+            let winner = match winner::choose(seen, Occasion::Designated { wanted, target: None }) {
+                // An objection may pass in the meantime.
+                Ok((id, _)) | Err(NoElection::Unfit(id, _)) => Some(id),
+                Err(_) => None,
+            };
+            ((Arc::clone(&seen.group), winner.filter(|id| is_fenceable(seen, *id))), None)
+        };
+        Ok(match self.transact(broker, true, &caller.with_time(ALLOWANCE), pick).await? {
+            (group, Some(winner)) => self.inquire(brokers, broker, &group, winner).await,
+            (_, None) => Inquiry::default(),
+        })
     }
 
     /// Waits until the master has taken its role, and has enough replicas in sync to accept messages.

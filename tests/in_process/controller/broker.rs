@@ -53,6 +53,8 @@ pub(crate) struct Identity {
     /// Whether it refuses all questions, as with ACL 1.0.
     pub(crate) refuses: bool,
     pub(crate) settings: &'static str,
+    /// The topics in its answer to code 21, with their numbers of queues.
+    pub(crate) topics: &'static [(&'static str, u8)],
     pub(crate) timeout: Duration,
 }
 
@@ -69,6 +71,7 @@ impl Identity {
             in_sync_slaves: None,
             version: 513,
             refuses: false,
+            topics: &[],
             settings: "allAckInSyncStateSet=true\nminInSyncReplicas=2\ninSyncReplicas=1\n",
             timeout,
         }
@@ -119,6 +122,17 @@ impl Identity {
             .with("masterBrokerId", &self.id.to_string())
             .with("masterEpoch", &master_epoch.to_string())
             .with_body(json!({"syncStateSet": members, "syncStateSetEpoch": set_epoch}).to_string())
+    }
+
+    /// A slave counts its own data version, and static topics have keys that are not JSON.
+    fn topic_table(&self) -> String {
+        let config = |queues| json!({"perm": 6, "readQueueNums": queues, "writeQueueNums": queues});
+        let table: Value = self.topics.iter().map(|(name, queues)| (*name, config(queues))).collect();
+        let version = json!({"counter": self.id});
+        let mappings = r#"{"s":{"hostedQueues":{0:[]}}}"#;
+        format!(
+            r#"{{"dataVersion":{version},"topicConfigTable":{table},"topicQueueMappingDetailMap":{mappings}}}"#
+        )
     }
 
     pub(crate) fn ha_address(&self) -> String {
@@ -489,6 +503,7 @@ async fn receive_notices(
                 let body = match request.code {
                     _ if me.refuses => String::new(),
                     GET_BROKER_CONFIG => me.settings.to_owned(),
+                    21 => me.topic_table(),
                     907 => json!({"master": true, "inSyncSlaveNums": me.in_sync_slaves}).to_string(),
                     1007 => json!({"maxOffset": me.max_offset}).to_string(),
                     _ => continue,

@@ -82,3 +82,42 @@ async fn master_that_sends_no_proposal_is_asked_whether_it_is_fenced() {
     slave.sync(&[1, 2]).await;
     assert!(command.join().unwrap().contains("elected master in epoch 2"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn fence_waits_for_the_topics_and_later_ones_are_named() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let [master, slave] = broker::group(&[node.address], NAME, LONG_TIMEOUT).await;
+    master.update(|me| me.topics = &[("early", 4)]).await;
+    let copy = async {
+        tokio::task::yield_now().await;
+        crate::leases::outlast(&node, std::time::Duration::from_secs(1));
+        assert_eq!(state(&node).await.set, [1, 2], "sends go on meanwhile");
+        slave.update(|me| me.topics = &[("early", 4)]).await;
+    };
+    let (command, ()) = tokio::join!(elect(&node, crate::process::run), copy);
+    master.update(|me| me.topics = &[("early", 4), ("late", 4)]).await;
+    propose(&master, &[1, 2]).await;
+    until_master(&node, Some(2)).await;
+    slave.take_role().await;
+    slave.sync(&[1, 2]).await;
+    let output = command.join().unwrap();
+    assert!(
+        output.status.success() && String::from_utf8_lossy(&output.stderr).contains("1 topic (late)"),
+        "{output:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn switchover_is_not_called_lossless_unless_the_winner_shows_the_topics() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let [master, slave] = broker::group(&[node.address], NAME, LONG_TIMEOUT).await;
+    master.update(|me| me.topics = &[("grown", 8), ("new", 4), ("same", 4)]).await;
+    slave.update(|me| me.topics = &[("grown", 4), ("same", 4)]).await;
+    for (refuses, expected) in [(false, "2 topics (grown, new)"), (true, "did not list their topics")] {
+        slave.update(|me| me.refuses = refuses).await;
+        let said = until_exits(0, &format!("controller elect {NAME} --dry-run --http {}", node.http()));
+        assert!(said.contains("Lossless:      no") && said.contains(expected), "{said}");
+    }
+}

@@ -94,6 +94,7 @@ impl State {
         let Settings { awaits_whole_set, min_in_sync, in_sync_replicas, .. } = self.settings;
         let slaves = self.process.sets.local.len().saturating_sub(1);
         match code {
+            21 => json!({"topicConfigTable": {}}).to_string(),
             26 => format!(
                 "allAckInSyncStateSet={awaits_whole_set}\nminInSyncReplicas={min_in_sync}\ninSyncReplicas={in_sync_replicas}\n"
             ),

@@ -1,7 +1,7 @@
 //! What an election, or the loss of a master, does to a group.
 
 use super::candidacy::ranked;
-use super::observed::Observed;
+use super::observed::{Observed, Presence};
 use super::restarts;
 use super::winner::{self, NoElection, Occasion, has_living_member};
 use std::collections::BTreeSet;
@@ -48,10 +48,28 @@ fn elect(seen: &Observed<'_>, id: i64, reason: ElectionReason) -> Update {
         master_epoch: group.master_epoch,
         reason,
         is_unclean: reason != ElectionReason::First && !before.sync_state_set.contains(&id)
-            || restarts::is_unclean(seen, id),
+            || restarts::is_unclean(seen, id)
+            || may_go_on_without(seen, id),
         candidates: ranked(seen),
     };
     Update { group, change: GroupChange::MasterElected(election) }
+}
+
+/// Returns whether the last master and another member may be running, cut off from the nodes. A 5.5.0 master then
+/// drops the winner, and keeps acknowledging with that member.
+fn may_go_on_without(seen: &Observed<'_>, winner: i64) -> bool {
+    let group = &*seen.group;
+    let is_unheard = |id: i64| {
+        id != winner
+            && !seen.is_responsive(id)
+            && !seen.has_restarted(id)
+            && seen.presence(id) != Presence::Disconnected
+    };
+    group.master.or(group.former_master).is_some_and(|master| {
+        is_unheard(master)
+            && !seen.is_alive(master)
+            && group.sync_state_set.iter().any(|id| *id != master && is_unheard(*id))
+    })
 }
 
 /// Records the restart that a code 1003 shows. A master is deposed at once, because it already serves replication,

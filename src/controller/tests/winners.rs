@@ -1,6 +1,6 @@
 //! Objections to a winner.
 
-use super::{Fleet, NOW, TIMEOUT, closed, decide, heard, ms, three};
+use super::*;
 use crate::controller::candidacy::Objection;
 use crate::controller::election::hold;
 use crate::controller::recovery::force_election;
@@ -51,4 +51,25 @@ fn short_timeout_still_allows_for_the_heartbeat_interval() {
     let mut slave = heard(2, 1_499);
     slave.heartbeat.timeout = ms(3_000);
     assert_eq!(objections(&Fleet::new(1, &three()), &[heard(1, 0), slave]), [None; 2]);
+}
+
+#[test]
+fn election_is_unclean_if_the_master_may_go_on_with_another_member() {
+    let is_unclean = |group: &ControlledGroup, master, third| {
+        let decision = Fleet::new(1, group).ask(&GroupRequest::Designate(2), &[master, heard(2, 0), third]);
+        matches!(decision.update.unwrap().change, GroupChange::MasterElected(won) if won.is_unclean)
+    };
+    let silent = |id| heard(id, TIMEOUT);
+    assert!(is_unclean(&three(), silent(1), silent(3)));
+    assert!(is_unclean(&three(), silent(1), heard(3, TIMEOUT - 1_000)), "its last heartbeat came later");
+    assert!(is_unclean(
+        &ControlledGroup { master: None, former_master: Some(1), ..three() },
+        silent(1),
+        silent(3)
+    ));
+    assert!(!is_unclean(&three(), silent(1), heard(3, 0)));
+    assert!(!is_unclean(&three(), silent(1), closed(3)));
+    assert!(!is_unclean(&three(), closed(1), silent(3)));
+    assert!(!is_unclean(&three(), heard(1, 0), silent(3)));
+    assert!(!is_unclean(&ControlledGroup { sync_state_set: [1, 2].into(), ..three() }, silent(1), silent(3)));
 }

@@ -8,6 +8,7 @@ use super::{Caller, Controller, fence};
 use std::time::Duration;
 use storage::command::Name;
 use storage::controller::ControlledGroup;
+use storage::deliberate_bug::Bug;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -62,7 +63,9 @@ async fn next_offsets(
 ) -> Option<(Target, i64)> {
     sleep(INTERVAL).await;
     let (master, winner) = (group.master_address()?, group.address(group.notes.fence?.winner)?);
-    if target.is_none() && set_size(brokers, master).await? > group.sync_state_set.len() {
+    if target.is_none()
+        && (set_size(brokers, master).await? > group.sync_state_set.len() || Bug::FenceEndsEarly.is_on())
+    {
         *target =
             Some(Target { master_epoch: group.master_epoch, offset: max_offset(brokers, master).await? });
     }

@@ -1,12 +1,14 @@
-//! The leader's task. It runs the [`Watchdog`] and the [`Notifier`], and does their I/O.
+//! The leader's task. It runs the [`Watchdog`], [`Newcomers`] and the [`Notifier`], and does their I/O.
 
 use super::Controller;
+use super::newcomers::Newcomers;
 use super::notifier::Notifier;
 use super::observed::Observed;
 use super::watchdog::{self, Pass, Watchdog};
 use crate::liveness::Survey;
 use futures_util::future::join_all;
 use raft::AppliedEntry;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::command::Name;
@@ -30,6 +32,7 @@ const PROPOSE_TIMEOUT: Duration = Duration::from_secs(2);
 struct Term {
     number: u64,
     watchdog: Watchdog,
+    newcomers: Newcomers,
     notifier: Notifier,
     fast_until: Instant,
     has_suspects: bool,
@@ -100,6 +103,7 @@ impl Controller {
         Term {
             number,
             watchdog,
+            newcomers: Newcomers::default(),
             notifier: Notifier::default(),
             fast_until: Instant::now() + FAST_FOR,
             has_suspects: true,
@@ -117,11 +121,15 @@ impl Controller {
         let brokers: Vec<Name> = table.controlled_groups().map(|(broker, _)| broker.clone()).collect();
         let local = self.liveness.local_survey(&brokers);
         term.notifier.retain(&brokers);
-        let mut suspects = Vec::new();
+        term.newcomers.retain(&brokers);
+        let (mut suspects, mut updates) = (Vec::new(), BTreeMap::new());
         for seen in brokers.iter().map(|broker| Observed::new(&table, broker, &local)) {
             if watchdog::is_suspect(&seen) || term.notifier.is_recent(&seen, local.in_service) {
                 suspects.push(seen.broker.clone());
             }
+            updates.extend(
+                term.newcomers.due(&seen, local.in_service).map(|update| (seen.broker.clone(), update)),
+            );
             // Without waiting for the survey, which a hung node would delay.
             self.notify(term, &seen, local.in_service);
         }
@@ -135,7 +143,8 @@ impl Controller {
             masters: table.controlled_groups().filter(|(_, group)| group.master.is_some()).count(),
         };
         let suspects: Vec<_> = suspects.iter().map(|broker| Observed::new(&table, broker, &survey)).collect();
-        let updates = term.watchdog.decide(&suspects, pass);
+        // A group takes one update at a time, and the watchdog's is more urgent.
+        updates.extend(term.watchdog.decide(&suspects, pass));
         self.troubles.lock().set_findings(&term.watchdog.dead_masters, &term.watchdog.held);
         for seen in &suspects {
             self.notify(term, seen, pass.now);

@@ -12,7 +12,7 @@
 //! - `observed`: which replicas are alive, and whether a group's state can be trusted.
 //! - `replacement`, `departure`, `candidacy`, `restarts`: whether a master may be replaced, and whether a replica may win.
 //! - `rules`, `winner`, `election`, `fence`, `recovery`: the decisions, as pure functions.
-//! - `leader`: the leader's task, around the pure `watchdog` and `notifier`.
+//! - `leader`: the leader's task, around the pure `watchdog`, `newcomers` and `notifier`.
 //! - `brokers`: the questions to brokers, which `inquiry`, `topics`, `fence_probe` and `stopping_masters` ask.
 //! - `operations`, `switchover`, `maintenance`, `status`, `alerts`: what operators do and see.
 //!
@@ -28,6 +28,7 @@ mod fence_probe;
 mod inquiry;
 mod leader;
 mod maintenance;
+mod newcomers;
 mod notifier;
 mod observed;
 mod operations;

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use storage::command::Name;
 use storage::controller::{ControlledGroup, GroupChange, GroupNotes, GroupPhase, Replica, id_list};
+use storage::deliberate_bug::Bug;
 
 const UNKNOWN_GROUP: &str = "Broker metadata is not existed";
 const OUTDATED: &str = "the brokers of this group may know of elections that this controller lacks; \
@@ -301,7 +302,8 @@ fn admit(seen: &Observed<'_>, set: &SyncStateSet, target: Option<Target>) -> Dec
     } else {
         return decision;
     };
-    Decision { reply: refusal.with("newSyncStateSetEpoch", "0"), ..decision }
+    let update = decision.update.filter(|_| !Bug::DeadNewcomerIsAwaited.is_on());
+    Decision { update, ..refusal.with("newSyncStateSetEpoch", "0").into() }
 }
 
 fn rejection(code: i32, why: &str) -> Reply {

@@ -47,6 +47,10 @@ pub enum Bug {
     SecondTableIsIgnored,
     /// Only a connection's first registration opens a tally.
     TallyNeedsReconnect,
+    /// A switchover takes the master's offset before the master is fenced.
+    FenceEndsEarly,
+    /// The set epoch does not rise for a newcomer that has died.
+    DeadNewcomerIsAwaited,
 }
 
 #[cfg(feature = "test-kit")]

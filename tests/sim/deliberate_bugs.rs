@@ -151,3 +151,23 @@ fn second_table_is_ignored() {
 fn tally_needs_reconnect() {
     assert_caught_by(Bug::TallyNeedsReconnect, 0..SEEDS_MAX, "has the queues");
 }
+
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn fence_ends_early() {
+    assert_caught_by(
+        Bug::FenceEndsEarly,
+        (0..SEEDS_MAX).filter(|seed| has_controller(*seed)),
+        "lacks the acknowledged",
+    );
+}
+
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn dead_newcomer_is_awaited() {
+    assert_caught_by(
+        Bug::DeadNewcomerIsAwaited,
+        (0..SEEDS_MAX).filter(|seed| has_controller(*seed)),
+        "has acknowledged nothing",
+    );
+}

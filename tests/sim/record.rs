@@ -21,6 +21,7 @@ use crate::invariants::one_history::OneHistory;
 use crate::invariants::registered_is_known::RegisteredIsKnown;
 use crate::invariants::routes::{Lookup, Routes};
 use crate::invariants::topics::Deletions;
+use crate::invariants::writable::Writable;
 use crate::network::Network;
 use crate::reachability::Reachability;
 use raft::{AppliedEntry, NodeId};
@@ -70,6 +71,7 @@ pub(crate) struct Observations {
     pub(crate) epochs: Epochs,
     master_route: MasterRoute,
     pub(crate) in_sync: InSync,
+    pub(crate) writable: Writable,
     pub(crate) healthy: HealthyMaster,
     /// The replicas, for the nodes' questions.
     pub(crate) replicas: Vec<Weak<Shared>>,

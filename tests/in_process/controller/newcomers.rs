@@ -49,3 +49,39 @@ async fn cleaned_newcomer_raises_the_set_epoch() {
     assert_eq!(propose(&nodes[0], &master, &[1, 2, 3]).await, 2003);
     assert_eq!(state(&nodes[1]).await, State::new(Some(1), 1, &[1, 2], 4));
 }
+
+/// The master's proposal of replica 3 never arrives here.
+#[tokio::test(start_paused = true)]
+async fn loss_of_an_outsider_raises_the_set_epoch_once() {
+    let nodes = cluster(3).await;
+    let [_master, _slave, newcomer] = with_outsider(&nodes).await;
+    let settled = async || {
+        tokio::time::sleep(Duration::from_secs(30)).await;
+        state(&nodes[0]).await
+    };
+    assert_eq!(settled().await, State::new(Some(1), 1, &[1, 2], 3));
+    newcomer.kill().await;
+    assert_eq!(settled().await, State::new(Some(1), 1, &[1, 2], 4));
+    newcomer.resume().await;
+    outlast_timeout().await;
+    newcomer.hang().await;
+    assert_eq!(settled().await, State::new(Some(1), 1, &[1, 2], 5));
+}
+
+#[tokio::test(start_paused = true)]
+async fn dead_member_needs_no_further_set_epoch_unless_its_master_was_unheard() {
+    let nodes = cluster(3).await;
+    let [master, slave] = group(&nodes).await;
+    slave.kill().await;
+    outlast_timeout().await;
+    master.sync(&[1]).await;
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    assert_eq!(state(&nodes[0]).await.set_epoch, 3);
+
+    // Behind a partition, the slave may have come and gone.
+    master.hang().await;
+    outlast_timeout().await;
+    master.resume().await;
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    assert_eq!(state(&nodes[0]).await, State::new(Some(1), 1, &[1], 4));
+}

@@ -197,6 +197,7 @@ impl Shared {
     /// Asks `node` to make this replica the master, as `mqadmin electMaster` does.
     pub(super) async fn designate(self: Arc<Self>, node: NodeId) {
         let Some(id) = self.state().id else { return };
+        self.record.lock().in_sync.designated.insert((self.group.clone(), id));
         self.log(|| format!("is designated at node {node}"));
         let request = self.request(ELECT_MASTER).with("designateElect", "true");
         let request = request.with("brokerId", &id.to_string());

@@ -56,7 +56,11 @@ impl Groups {
             let mut state = replica.state();
             state.finish_role_change(now);
             let reporters = state.receive_reports(now);
-            record.lock().in_sync.acknowledged(&replica.shared.group, state.acknowledge(now));
+            let messages = state.acknowledge(now);
+            if !messages.is_empty() {
+                record.lock().writable.acknowledged(&replica.shared.group, now);
+            }
+            record.lock().in_sync.acknowledged(&replica.shared.group, messages);
             reporters.into_iter().for_each(|id| state.grow_set(id));
         }
     }

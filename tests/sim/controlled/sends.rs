@@ -18,6 +18,22 @@ pub(super) struct Send {
 }
 
 impl State {
+    /// Returns how many replicas must be in sync for this master to acknowledge.
+    pub(crate) fn needed_in_sync(&self) -> usize {
+        let settings = self.settings;
+        settings.min_in_sync.max(if settings.awaits_whole_set { 1 } else { settings.in_sync_replicas })
+    }
+
+    /// Returns whether this master waits for a replica that the controller has yet to admit.
+    pub(crate) fn has_newcomer(&self) -> bool {
+        !self.process.sets.proposed.is_subset(&self.process.sets.agreed)
+    }
+
+    /// The queued proposals reach no node.
+    pub(crate) fn lose_proposals(&mut self) {
+        self.process.sets.queue.clear();
+    }
+
     pub(super) fn accept(&mut self, now: Moment, content: u64) {
         let sets = &self.process.sets;
         if self.is_running()

@@ -17,6 +17,9 @@ pub(crate) fn check_settled(groups: &Groups, nodes: &[SimNode]) -> Result<(), St
             if table.group(name).and_then(|routed| routed.master()) != Some(master) {
                 return Err(format!("the master {master} of {name} does not have id 0"));
             }
+            if group.notes.fence.is_some() {
+                return Err(format!("the master of {name} is still fenced"));
+            }
             for replica in groups.members(name) {
                 let (state, address) = (replica.state(), &replica.shared.address);
                 if !state.is_running() || state.master_epoch() != group.master_epoch {

@@ -6,7 +6,7 @@
 
 use super::losses::Loss;
 use crate::controlled::{State, View};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::MutexGuard;
 use storage::command::Name;
 use storage::controller::{ControlledGroup, ElectionReason, GroupChange};
@@ -33,6 +33,12 @@ pub(crate) struct InSync {
     acknowledged: BTreeMap<Name, Vec<Message>>,
     /// The epoch of each group's last election that an operator forced, and was told is unclean.
     forced: BTreeMap<Name, i32>,
+    /// By group: the winner of the fence that is up.
+    fences: BTreeMap<Name, i64>,
+    /// The replicas that `mqadmin` was asked to elect. It does so at once, also during a fence.
+    pub(crate) designated: BTreeSet<(Name, i64)>,
+    /// The master epochs that have ended behind a fence.
+    fenced: BTreeSet<(Name, i32)>,
     pub(crate) count: u64,
 }
 
@@ -44,6 +50,7 @@ impl InSync {
         before: &ControlledGroup,
         change: &GroupChange,
     ) -> Result<(), String> {
+        self.follow_fence(group, before, change);
         let GroupChange::MasterElected(election) = change else { return Ok(()) };
         if election.reason == ElectionReason::Forced && election.is_unclean {
             self.forced.insert(group.clone(), election.master_epoch);
@@ -56,7 +63,30 @@ impl InSync {
         Ok(())
     }
 
-    pub(crate) fn acknowledged(&mut self, group: &Name, messages: Vec<Message>) {
+    fn follow_fence(&mut self, group: &Name, before: &ControlledGroup, change: &GroupChange) {
+        match change {
+            GroupChange::FenceStarted { id } => _ = self.fences.insert(group.clone(), *id),
+            GroupChange::FenceAborted { .. } | GroupChange::MasterLost { .. } => {
+                _ = self.fences.remove(group)
+            }
+            GroupChange::MasterElected(won) => {
+                let is_planned =
+                    self.fences.remove(group) == Some(won.id) && won.reason == ElectionReason::Designated;
+                if is_planned && !self.designated.contains(&(group.clone(), won.id)) {
+                    self.fenced.insert((group.clone(), before.master_epoch));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn acknowledged(&mut self, group: &Name, mut messages: Vec<Message>) {
+        // These are the losses that a fence is there to prevent.
+        for message in
+            messages.iter_mut().filter(|message| self.fenced.contains(&(group.clone(), message.epoch)))
+        {
+            message.risk.take_if(|risk| matches!(risk, Loss::SteppedDown | Loss::DroppedSlave));
+        }
         self.count += messages.len() as u64;
         self.acknowledged.entry(group.clone()).or_default().extend(messages);
     }

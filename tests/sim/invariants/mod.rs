@@ -22,3 +22,4 @@ pub(crate) mod progress;
 pub(crate) mod registered_is_known;
 pub(crate) mod routes;
 pub(crate) mod topics;
+pub(crate) mod writable;

@@ -2,9 +2,11 @@
 
 use super::{LEADER_WARMUP, World};
 use crate::dice::Dice;
-use crate::invariants::failover;
+use crate::invariants::{failover, writable};
+use raft_namesrv::test_kit;
 use std::time::Duration;
 use storage::command::Name;
+use storage::controller::GroupPhase;
 use storage::directives::Directive;
 
 /// Time limit for the groups to settle in an undisturbed cluster.
@@ -49,12 +51,22 @@ impl World {
             let reaches = |node| self.is_running(node) && self.network.linked(node, replica.shared.host_id);
             observed.healthy.sample(self.now, replica, &roster, reaches, is_undisturbed);
         }
+        let table = self.nodes.iter().find_map(|node| node.node()).map(|node| node.table());
+        let table = table.filter(|table| is_undisturbed && table.is_controller());
         for group in &self.groups.names {
+            let mut states: Vec<_> = self.groups.members(group).map(|replica| replica.state()).collect();
+            let view = observed.epochs.newest(group);
+            let is_served = table.as_ref().map(|table| table.controlled_group(group)).is_some_and(|known| {
+                known.phase == GroupPhase::Active
+                    && known.notes.fence.is_none()
+                    && known.master_address().is_some_and(|at| observed.healthy.is_protected(at))
+            });
+            let can_work = is_served && writable::has_enough_replicas(&view, &states);
+            let verdict = observed.writable.check(group, self.now, can_work, 4 * self.extra_time);
+            observed.record_verdict(verdict);
             if observed.elections.is_restored(group) {
                 continue;
             }
-            let mut states: Vec<_> = self.groups.members(group).map(|replica| replica.state()).collect();
-            let view = observed.epochs.newest(group);
             match observed.in_sync.check(group, &view, &mut states) {
                 Ok(losses) => losses.iter().for_each(|loss| observed.occurred(&format!("{loss:?}"))),
                 Err(violation) => observed.record_verdict(Err(violation)),
@@ -95,16 +107,22 @@ impl World {
         }
     }
 
-    /// Subjects a master to one or two single faults in an otherwise undisturbed cluster.
+    /// Subjects a master to a few single faults in an otherwise undisturbed cluster.
     pub(super) fn fail_masters(&mut self, seed: u64) -> Result<(), String> {
         let Some(group) = self.groups.names.last().cloned() else { return Ok(()) };
         let mut dice = Dice::of(seed, "failovers", 0);
         self.await_groups("after the faults")?;
+        self.await_acknowledgments()?;
         match dice.within(0, 5) {
             0 => self.cut_master_off_from_leader(&group)?,
             1 => self.kill_only_copy(&group)?,
             2 => self.cut_power_of_group(&group, &mut dice)?,
             3 => self.restart_master_under_directive(&group, &mut dice)?,
+            _ => {}
+        }
+        match dice.within(0, 3) {
+            0 => self.kill_newcomer(&group, &mut dice)?,
+            1 => self.switch_over(&group, &mut dice)?,
             _ => {}
         }
         let failures = [Failure::Killed, Failure::Killed, Failure::Vanished, Failure::Hung];
@@ -137,6 +155,54 @@ impl World {
         self.groups.replicas[master].wake();
         self.groups.replicas[master].start(&self.outside);
         Ok(())
+    }
+
+    /// Steps until each group that can work has acknowledged another message. `writable.rs` bounds that.
+    fn await_acknowledgments(&mut self) -> Result<(), String> {
+        let since = self.now;
+        while self.groups.names.iter().any(|group| self.record.lock().writable.is_owed(group, since)) {
+            self.step()?;
+        }
+        Ok(())
+    }
+
+    /// A slave dies just as the master proposes it, and stays dead until the group works without it.
+    fn kill_newcomer(&mut self, group: &Name, dice: &mut Dice) -> Result<(), String> {
+        let view = self.record.lock().epochs.newest(group);
+        let slave = view
+            .set
+            .iter()
+            .find(|id| Some(**id) != view.master)
+            .and_then(|id| self.groups.position(group, *id));
+        let Some((master, slave)) = self.master_of(group).zip(slave) else { return Ok(()) };
+        self.groups.replicas[slave].stall_until(self.now + SET_SHRINKS_WITHIN);
+        let latest = self.now + 2 * SET_SHRINKS_WITHIN;
+        while self.now < latest && !self.groups.replicas[master].state().has_newcomer() {
+            self.step()?;
+        }
+        self.groups.replicas[slave].die(dice.chance(70));
+        if dice.chance(50) {
+            self.groups.replicas[master].state().lose_proposals();
+        }
+        self.calm(OBSERVE_FOR)?;
+        self.await_acknowledgments()?;
+        self.groups.replicas[slave].start(&self.outside);
+        self.await_groups("after a newcomer died")
+    }
+
+    fn switch_over(&mut self, group: &Name, dice: &mut Dice) -> Result<(), String> {
+        let (node, group) = (dice.pick(&self.record.nodes()).unwrap(), group.clone());
+        let reply = self
+            .node(node)
+            .ask(|running| async move { test_kit::elect(&running, &group, None, false).await });
+        // A slow disk can make the command fail.
+        if let Some(reply) = reply
+            && self.await_reply(reply)?.is_ok()
+        {
+            self.record.occurred("undisturbed switchover");
+        }
+        self.await_groups("after a switchover")?;
+        self.await_acknowledgments()
     }
 
     /// The other nodes still hear the master, so it must stay.

@@ -1,0 +1,57 @@
+//! Ends a master's wait for a newcomer that has died, as a pure state machine.
+//!
+//! A master waits for every replica of its last proposal until the set epoch rises, and the proposal may never have
+//! reached a node. So the set epoch must rise once after each replica outside the set is gone. Usually an election or
+//! the master's own next set does that. A needless rise loses nothing, so the leader's own sightings are enough.
+
+use super::election::Update;
+use super::observed::Observed;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use storage::command::Name;
+use storage::controller::{ControlledGroup, GroupChange, GroupPhase};
+use storage::deliberate_bug::Bug;
+
+/// A rise makes the master's proposals fail until its next poll, so it waits for a replica that only reconnects.
+const GRACE: Duration = Duration::from_secs(5);
+
+/// The state of one leader's term.
+#[derive(Debug, Default)]
+pub(super) struct Newcomers {
+    /// By broker name and replica id: the last set epoch and in-service time at which it may have been proposed.
+    last_chances: BTreeMap<Name, BTreeMap<i64, (i32, Duration)>>,
+}
+
+impl Newcomers {
+    /// Drops the groups that no longer exist. `brokers` is sorted.
+    pub(super) fn retain(&mut self, brokers: &[Name]) {
+        if self.last_chances.len() > brokers.len() {
+            self.last_chances.retain(|broker, _| brokers.binary_search(broker).is_ok());
+        }
+    }
+
+    /// Returns the same set in the next set epoch, if that is due.
+    pub(super) fn due(&mut self, seen: &Observed<'_>, now: Duration) -> Option<Update> {
+        let group = &*seen.group;
+        let last_chances = self.last_chances.entry(seen.broker.clone()).or_default();
+        last_chances.retain(|id, _| group.replicas.contains_key(id));
+        // While the master is unheard, a replica may come and go unheard too.
+        let hears_master = group.master.is_some_and(|master| seen.is_responsive(master));
+        let mut is_due = false;
+        for id in group.replicas.keys() {
+            let (set_epoch, at) = last_chances.entry(*id).or_insert((group.set_epoch, now));
+            if !hears_master || seen.is_alive(*id) {
+                (*set_epoch, *at) = (group.set_epoch, now);
+            }
+            is_due |=
+                *set_epoch == group.set_epoch && now >= *at + GRACE && !group.sync_state_set.contains(id);
+        }
+        let may_change =
+            || group.phase == GroupPhase::Active && group.notes.fence.is_none() && !seen.is_outdated();
+        let set_epoch = group.set_epoch.checked_add(1)?;
+        (is_due && may_change() && !Bug::DeadNewcomerIsAwaited.is_on()).then(|| Update {
+            change: GroupChange::SetChanged { members: group.sync_state_set.clone(), set_epoch },
+            group: ControlledGroup { set_epoch, ..group.clone() },
+        })
+    }
+}

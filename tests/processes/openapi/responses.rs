@@ -135,6 +135,11 @@ fn controller(api: &mut Api, node: &Node) {
 
     let pause = json!({"action": "pause", "broker": "old", "id": null, "reason": "r", "undo": false, "dryRun": false});
     api.expect(200, node, "POST /api/v1/controller/maintenance", &pause);
+    // The undo warns of the pause above.
+    for undo in [false, true] {
+        let all = json!({"action": "pause", "broker": "*", "undo": undo});
+        api.expect(200, node, "POST /api/v1/controller/maintenance", &all);
+    }
 
     let _play = Play::start(&node.at(), &["--brokers", "1", "--replicas", "2", "--topics", "1"]);
     until("both replicas are in sync", || {

@@ -1,7 +1,7 @@
 //! What an election, or the loss of a master, does to a group.
 
 use super::candidacy::ranked;
-use super::observed::{Observed, Presence};
+use super::observed::Observed;
 use super::restarts;
 use super::winner::{self, NoElection, Occasion, has_living_member};
 use std::collections::BTreeSet;
@@ -59,12 +59,8 @@ fn elect(seen: &Observed<'_>, id: i64, reason: ElectionReason) -> Update {
 /// drops the winner, and keeps acknowledging with that member.
 fn may_go_on_without(seen: &Observed<'_>, winner: i64) -> bool {
     let group = &*seen.group;
-    let is_unheard = |id: i64| {
-        id != winner
-            && !seen.is_responsive(id)
-            && !seen.has_restarted(id)
-            && seen.presence(id) != Presence::Disconnected
-    };
+    let is_unheard =
+        |id: i64| id != winner && !seen.is_responsive(id) && !seen.has_restarted(id) && !seen.has_exited(id);
     group.master.or(group.former_master).is_some_and(|master| {
         is_unheard(master)
             && !seen.is_alive(master)

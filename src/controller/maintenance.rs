@@ -116,17 +116,13 @@ fn check(seen: &Observed<'_>, order: &Order) -> Result<(), String> {
 /// Returns whether a replica does no work, so that stopping it takes nothing from its group.
 fn is_down(seen: &Observed<'_>, id: i64) -> bool {
     let (group, is_routed) = (&*seen.group, seen.registration(id).is_some());
-    match seen.presence(id) {
-        Presence::Alive => false,
+    if seen.has_exited(id) {
         // A node that did not answer may still hear it.
-        Presence::Disconnected => !(seen.is_partial && is_routed),
-        // It may only be cut off from the nodes, or report to another controller. A master drops a slave that is down.
-        Presence::Silent => {
-            let is_kept =
-                group.sync_state_set.contains(&id) && seen.master_presence() == Some(Presence::Alive);
-            seen.has_waited_for(id) && !is_routed && !is_kept
-        }
+        return !(seen.is_partial && is_routed);
     }
+    // It may only be cut off from the nodes, or report to another controller. A master drops a slave that is down.
+    let is_kept = group.sync_state_set.contains(&id) && seen.master_presence() == Some(Presence::Alive);
+    !seen.is_alive(id) && seen.has_waited_for(id) && !is_routed && !is_kept
 }
 
 /// Checks that the group accepts messages without a replica. Returns the master that it would have.

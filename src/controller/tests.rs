@@ -77,6 +77,11 @@ fn closed(id: i64) -> Sighting {
     Sighting { link: Link::ClosedByPeer, ..heard(id, 0) }
 }
 
+/// TCP has given up on a replica that is cut off, which a node sees as a close.
+fn cut_off(id: i64) -> Sighting {
+    Sighting { link: Link::ClosedByPeer, steady: ms(1_000), ..heard(id, 9_000) }
+}
+
 /// Identical groups, as the leader sees them.
 struct Fleet {
     names: Vec<Name>,

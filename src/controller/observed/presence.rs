@@ -66,6 +66,13 @@ impl<'a> Observed<'a> {
         self.presence(id) == Presence::Alive
     }
 
+    /// Returns whether a replica's process has ended. A close after a silence may be TCP giving up on a partition.
+    pub(crate) fn has_exited(&self, id: i64) -> bool {
+        let closed_promptly =
+            |s: &Sighting| s.link == Link::ClosedByPeer && s.idle < s.steady + self.responsive_within(id);
+        self.presence(id) == Presence::Disconnected && self.sightings_of(id).any(closed_promptly)
+    }
+
     /// Returns the master's presence. Its silence means nothing until it has had time to reach the nodes.
     pub(crate) fn master_presence(&self) -> Option<Presence> {
         let master = self.group.master?;

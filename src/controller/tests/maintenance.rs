@@ -99,6 +99,7 @@ fn unheard_replica_may_stop_unless_something_shows_that_it_works() {
     };
     assert!(may_stop(&Fleet::new(1, &three()), &[]));
     assert!(!may_stop(&Fleet::new(1, &three()), &[heard(1, 0)]), "the master keeps it in the set");
+    assert!(!may_stop(&Fleet::new(1, &three()), &[heard(1, 0), cut_off(2)]));
     assert!(!may_stop(&Fleet::new(1, &ControlledGroup { phase: GroupPhase::Imported, ..three() }), &[]));
 
     let mut dropped = Fleet::new(1, &ControlledGroup { sync_state_set: [1].into(), ..three() });

@@ -67,6 +67,7 @@ fn election_is_unclean_if_the_master_may_go_on_with_another_member() {
         silent(1),
         silent(3)
     ));
+    assert!(is_unclean(&three(), silent(1), cut_off(3)) && is_unclean(&three(), cut_off(1), silent(3)));
     assert!(!is_unclean(&three(), silent(1), heard(3, 0)));
     assert!(!is_unclean(&three(), silent(1), closed(3)));
     assert!(!is_unclean(&three(), closed(1), silent(3)));

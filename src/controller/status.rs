@@ -68,6 +68,7 @@ pub(crate) struct Problem {
 
 impl GroupStatus {
     /// Returns whether a replica is marked as about to stop.
+    #[cfg(feature = "cli")]
     pub(crate) fn is_stopping(&self, id: i64) -> bool {
         self.maintenance.iter().any(|given| given.code == STOPPING && given.id == Some(id))
     }

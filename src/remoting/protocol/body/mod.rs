@@ -9,7 +9,6 @@ mod writer;
 pub(crate) use brokers::{address_in, cluster_info_in};
 pub use brokers::{cluster_info, member_group};
 pub use listed_brokers::brokers_of_cluster_info;
-#[cfg(feature = "cli")]
 pub(crate) use listed_brokers::each_entry;
 pub(crate) use listed_brokers::{clusters_of_cluster_info, read_groups};
 pub use lists::{data_version, kv_table, topic_list};

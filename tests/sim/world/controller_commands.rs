@@ -71,7 +71,10 @@ impl World {
             let view = self.record.lock().epochs.newest(&group);
             let is_member = |id: Option<i64>| id.is_some_and(|id| view.set.contains(&id));
             let mut states = self.groups.members(&group).map(|replica| replica.state());
-            let has_intact_member = states.any(|state| is_member(state.id) && state.store.flaw.is_none());
+            // The controller cannot tell a log that was always empty from one that was cleared.
+            let has_intact_member = states.any(|state| {
+                is_member(state.id) && state.store.flaw.is_none() && !state.store.log.is_empty()
+            });
             drop(states);
             if view.master.is_none() && !has_intact_member {
                 self.elect(self.leader(), group, None, true);

@@ -40,8 +40,11 @@ impl State {
             && self.is_master()
             && sets.local.len().max(sets.proposed.len()) >= self.settings.min_in_sync
         {
-            let message =
-                Message { offset: self.store.log.len(), content, epoch: self.master_epoch(), risk: None };
+            let offset = self.store.log.len();
+            let is_reported = self.process.slaves.values().any(|link| link.reported > Some(offset));
+            let risk =
+                (is_reported && offset < self.store.last_epoch().start).then_some(Loss::ReportedInAdvance);
+            let message = Message { offset, content, epoch: self.master_epoch(), risk };
             self.store.log.push(content);
             self.process.sends.push(Send { message, deadline: now + SEND_TIMEOUT });
         }
@@ -72,7 +75,7 @@ impl State {
         let risk = self.risk();
         self.process.sends.retain(|send| now < send.deadline);
         let done = self.process.sends.extract_if(.., |send| Some(send.message.offset) < copied);
-        done.map(|send| Message { risk, ..send.message }).collect()
+        done.map(|send| Message { risk: send.message.risk.or(risk), ..send.message }).collect()
     }
 
     /// Returns why an acknowledgment now would not wait for every replica that can be elected.

@@ -9,12 +9,13 @@ pub(crate) enum Loss {
     UnrecordedEpoch,
     DeposedSource,
     AllCopies,
+    ReportedInAdvance,
     EarlierProposal,
     Forced,
 }
 
 /// Each loss, with words from its row.
-pub(crate) const ROWS: [(Loss, &str); 9] = [
+pub(crate) const ROWS: [(Loss, &str); 10] = [
     (Loss::Asynchronous, "`allAckInSyncStateSet=false`"),
     (Loss::DroppedSlave, "drops a slave as soon as their connection ends"),
     (Loss::SteppedDown, "steps down without a fence"),
@@ -22,6 +23,7 @@ pub(crate) const ROWS: [(Loss, &str); 9] = [
     (Loss::UnrecordedEpoch, "do not record"),
     (Loss::DeposedSource, "reconnects to the deposed master"),
     (Loss::AllCopies, "lose their unflushed tail"),
+    (Loss::ReportedInAdvance, "reports that start as its offset"),
     (Loss::EarlierProposal, "only for the last set that it proposed"),
     (Loss::Forced, "force an election"),
 ];

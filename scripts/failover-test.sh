@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Three unmodified brokers in controller mode around three nodes, with a producer under load: mqadmin's controller
 # commands, kill -9 of the master, its return, and a planned switchover. One broker is 5.1.3, the oldest supported.
-#   scripts/failover-test.sh [--release 5.5.0|5.3.3] [--header json|rocketmq] [--secure] [--keep]
+#   scripts/failover-test.sh [--release 5.5.0|5.5.1|5.3.3] [--header json|rocketmq] [--secure] [--keep]
 #                            [--rounds N | --import | --fixed | --plain | --proxy | --timings N [--java]]
 # --release  which RocketMQ is started
 # --header   the header serialization that brokers and Java clients use

@@ -15,6 +15,8 @@ pub(crate) struct Elections {
     /// The replicas, master, master epoch and set of each group.
     groups: BTreeMap<Name, ControlledGroup>,
     directives: Directives,
+    /// The winner's offset at each group's last election.
+    pub(crate) won_with: BTreeMap<Name, usize>,
     pub(crate) counts: ElectionCounts,
 }
 
@@ -54,6 +56,9 @@ impl Elections {
             GroupChange::MasterElected(election) => {
                 (group.master, group.master_epoch) = (Some(election.id), election.master_epoch);
                 group.sync_state_set = BTreeSet::from([election.id]);
+                let winner = election.candidates.iter().find(|candidate| candidate.id == election.id);
+                self.won_with
+                    .insert(name.clone(), winner.map_or(0, |winner| winner.max_offset.try_into().unwrap()));
                 match election.reason {
                     ElectionReason::Disconnected => self.counts.by_close += 1,
                     ElectionReason::TimedOut => self.counts.by_timeout += 1,

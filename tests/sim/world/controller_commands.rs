@@ -70,10 +70,12 @@ impl World {
         for group in self.groups.names.clone() {
             let view = self.record.lock().epochs.newest(&group);
             let is_member = |id: Option<i64>| id.is_some_and(|id| view.set.contains(&id));
+            // The controller takes a log for lost if it is empty, or shorter than the last winner's was.
+            let shortest =
+                self.record.lock().elections.won_with.get(&group).map_or(1, |offset| *offset.max(&1));
             let mut states = self.groups.members(&group).map(|replica| replica.state());
-            // The controller cannot tell a log that was always empty from one that was cleared.
             let has_intact_member = states.any(|state| {
-                is_member(state.id) && state.store.flaw.is_none() && !state.store.log.is_empty()
+                is_member(state.id) && state.store.flaw.is_none() && state.store.log.len() >= shortest
             });
             drop(states);
             if view.master.is_none() && !has_intact_member {

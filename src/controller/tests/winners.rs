@@ -69,8 +69,9 @@ fn election_is_unclean_if_the_master_may_go_on_with_another_member() {
     ));
     assert!(is_unclean(&three(), silent(1), cut_off(3)) && is_unclean(&three(), cut_off(1), silent(3)));
     assert!(!is_unclean(&three(), silent(1), heard(3, 0)));
-    assert!(!is_unclean(&three(), silent(1), closed(3)));
-    assert!(!is_unclean(&three(), closed(1), silent(3)));
+    assert!(is_unclean(&three(), silent(1), closed(3)));
+    assert!(is_unclean(&three(), closed(1), closed(3)));
+    assert!(!is_unclean(&three(), closed(1), heard(3, 0)));
     assert!(!is_unclean(&three(), heard(1, 0), silent(3)));
     assert!(!is_unclean(&ControlledGroup { sync_state_set: [1, 2].into(), ..three() }, silent(1), silent(3)));
 }

@@ -30,6 +30,7 @@ pub struct SimulatedBrokerBuilder {
     header: BrokerHeader,
     topics: Topics,
     credentials: ClientCredentials,
+    timeout: Option<Duration>,
 }
 
 impl SimulatedBroker {
@@ -41,6 +42,7 @@ impl SimulatedBroker {
             // With only one topic, a registration would count as an update.
             topics: [(name, 1_u64), ("SELF_TEST_TOPIC", 1)].into_iter().collect(),
             credentials: ClientCredentials::default(),
+            timeout: None,
         }
     }
 
@@ -56,6 +58,21 @@ impl SimulatedBroker {
     /// [`Error::Unavailable`]: no node acknowledged the change within 15 s. The broker keeps trying.
     pub async fn set_topic(&self, topic: &str, queues: u16) -> Result<(), Error> {
         self.broker.change(|topics| topics.extend([(topic, queues)]));
+        self.registered().await
+    }
+
+    /// Stops sending but keeps its connections open, as in a long garbage collection. It has no port that nodes could
+    /// probe, so they remove it after its [timeout](SimulatedBrokerBuilder::timeout).
+    pub fn hang(&self) {
+        self.broker.set_phase(Phase::Hung);
+    }
+
+    /// Ends a [hang](Self::hang), and waits until one node has acknowledged a new registration.
+    ///
+    /// # Errors
+    /// [`Error::Unavailable`]: no node did so within 15 s. The broker keeps trying.
+    pub async fn resume(&self) -> Result<(), Error> {
+        self.broker.set_phase(Phase::Alive);
         self.registered().await
     }
 
@@ -102,6 +119,12 @@ impl SimulatedBrokerBuilder {
         self
     }
 
+    /// Sets how long it may stay silent before the nodes remove it, by default 120 s. [`start`](Self::start) accepts
+    /// from 1 s to a day.
+    pub fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout: Some(timeout), ..self }
+    }
+
     /// Sets the user and TLS for its connections.
     pub fn credentials(self, credentials: ClientCredentials) -> Self {
         Self { credentials, ..self }
@@ -118,7 +141,7 @@ impl SimulatedBrokerBuilder {
             identity: nameservers::identity(&self.credentials)?,
             timeout: ATTEMPT_TIMEOUT,
             period: PERIOD,
-            broker_timeout_ms: None,
+            broker_timeout_ms: self.timeout.map(timeout_ms).transpose()?,
             on_registration: Box::new(|_| ()),
         };
         if self.header.address.is_empty() {
@@ -130,6 +153,13 @@ impl SimulatedBrokerBuilder {
         started.registered().await?;
         Ok(started)
     }
+}
+
+fn timeout_ms(timeout: Duration) -> Result<u32, Error> {
+    let valid = u32::try_from(timeout.as_millis()).ok().filter(|ms| (1_000..=86_400_000).contains(ms));
+    valid.ok_or_else(|| {
+        Error::Invalid(format!("a broker's timeout cannot be {timeout:?}; choose from 1 s to a day"))
+    })
 }
 
 impl fmt::Debug for SimulatedBroker {

@@ -33,11 +33,21 @@ pub(crate) struct Options {
     pub(crate) on_registration: Box<dyn Fn(bool) + Send + Sync>,
 }
 
+impl Options {
+    /// A short timeout needs more frequent heartbeats.
+    fn heartbeat_interval(&self) -> Duration {
+        let fitting = self.broker_timeout_ms.map(|ms| Duration::from_millis(ms.max(1_000).into()) / 4);
+        fitting.unwrap_or(HEARTBEAT_INTERVAL).min(HEARTBEAT_INTERVAL)
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Phase {
     Alive,
     /// The connections are closed without unregistering.
     Dead,
+    /// It sends nothing, and its connections stay open.
+    Hung,
     /// Final: the broker unregisters.
     Leaving,
 }
@@ -120,7 +130,7 @@ impl Broker {
             match phase {
                 // The last connection may have died unnoticed, so a new one gets one attempt.
                 Phase::Leaving => return self.run_session(address).await.is_ok(),
-                Phase::Dead => {}
+                Phase::Dead | Phase::Hung => {}
                 Phase::Alive => match self.run_session(address).await {
                     Ok(Phase::Leaving) => return true,
                     Ok(_) => {}
@@ -145,6 +155,7 @@ impl Broker {
             let state = states.borrow_and_update().clone();
             match state.phase {
                 Phase::Dead => return Ok(Phase::Dead),
+                Phase::Hung => {}
                 Phase::Leaving => {
                     return self
                         .call(&mut connection, self.header.unregister())
@@ -159,7 +170,7 @@ impl Broker {
                     registered_at = Some(Instant::now());
                 }
             }
-            if timeout(HEARTBEAT_INTERVAL, states.changed()).await.is_ok() {
+            if timeout(self.options.heartbeat_interval(), states.changed()).await.is_ok() {
                 registered_at = None;
             }
         }

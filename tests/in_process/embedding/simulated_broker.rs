@@ -1,7 +1,9 @@
 //! The library's simulated broker.
 
+use super::await_event;
 use crate::nodes::until;
-use raft_namesrv::{Error, LocalCluster, SimulatedBroker};
+use raft_namesrv::{Error, Event, LocalCluster, SimulatedBroker};
+use std::time::Duration;
 
 #[tokio::test]
 async fn registers_changes_and_leaves_with_a_node_down() {
@@ -49,4 +51,25 @@ async fn unregisters_right_after_every_node_restarted() {
     cluster.ready().await.unwrap();
     broker.unregister().await.unwrap();
     assert_eq!(cluster.node(1).unwrap().route("orders").await, Ok(None));
+}
+
+#[tokio::test]
+async fn hangs_until_it_expires_and_resumes() {
+    let cluster = LocalCluster::start(1).await.unwrap();
+    let node = cluster.node(1).unwrap();
+    let start = |timeout| {
+        SimulatedBroker::builder("a").topic("orders", 8).timeout(timeout).start(cluster.namesrv_addr())
+    };
+    for invalid in [Duration::from_millis(999), Duration::MAX] {
+        assert!(matches!(start(invalid).await, Err(Error::Invalid(_))));
+    }
+    let broker = start(Duration::from_secs(3)).await.unwrap();
+    let mut watch = node.watch(node.revision());
+    broker.hang();
+    await_event(&mut watch, |event| matches!(event, Event::BrokerRemoved { .. })).await;
+    assert_eq!(node.route("orders").await, Ok(None));
+    broker.resume().await.unwrap();
+    assert!(node.route("orders").await.unwrap().is_some());
+    broker.hang();
+    broker.unregister().await.unwrap();
 }

@@ -72,3 +72,5 @@ pub(crate) const RECENT_LOG_BYTES_MAX: usize = 1 << 20;
 pub(crate) const SETTINGS_FILE_BYTES_MAX: u64 = 16 << 20;
 /// A file with certificates, keys or secrets. A system CA bundle is about a quarter of this.
 pub(crate) const CREDENTIALS_FILE_BYTES_MAX: u64 = 1 << 20;
+/// Brokers that one node probes.
+pub(crate) const PROBED_BROKERS_MAX: usize = 16_384;

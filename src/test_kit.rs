@@ -27,6 +27,7 @@ pub async fn assemble(config: &NodeConfig, parts: Parts<impl ClientPort>) -> Res
         credentials: Arc::new(Credentials::unencrypted()),
         http_address: None,
         disk_free_bytes: watch::channel(None).1,
+        spare_files: usize::MAX,
         consensus: &ConsensusRuntime::start(None)?,
     };
     assembly::assemble(config, parts, machine).await

@@ -375,6 +375,13 @@ fn liveness(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::Result {
         None,
         running.service.heartbeats_unknown.get(),
     )?;
+    let answering = running.liveness.brokers_answering() as u64;
+    out.gauge(
+        "brokers_answering_probes",
+        "Brokers that answered the last probe of this node",
+        None,
+        answering,
+    )?;
     out.counter("reports_sent", "Liveness reports sent to the leader", None, counters.reports_sent)?;
     out.counter("reports_failed", "Liveness reports without a response", None, counters.reports_failed)?;
     out.counter("report_gaps", "Liveness reports received out of sequence", None, counters.report_gaps)?;

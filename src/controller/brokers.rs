@@ -6,8 +6,11 @@ use crate::remoting::wire::codes::result::SUCCESS;
 use crate::remoting::wire::json::Reader;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use raft::BoxedStream;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
 use std::time::Duration;
 use storage::command::Name;
 
@@ -28,6 +31,9 @@ pub trait Brokers: Send + Sync {
 
     /// Waits until a broker has closed its clients' connections and its ports. Returns `false` if that cannot be seen.
     fn until_closed<'a>(&'a self, address: &'a str) -> BoxFuture<'a, bool>;
+
+    /// Opens a connection for probes, without TLS. It fails within 4 s once the broker's host cannot be reached.
+    fn connect(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<BoxedStream>>;
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -1,12 +1,14 @@
 //! The liveness handle and its background task. They wrap the tracker with locking, the clock, consensus
 //! events, messaging and proposals.
 
+mod probes;
+
 use super::messages::{LeaderAnswer, Message, Reply, ReportAnswer, TableStatus, decode, encode};
 use super::removals::RemovalOutcome;
 use super::tracker::{LeaderTable, Tracker};
 use super::{
-    ClosedBy, Heartbeat, LivenessOptions, NodeStatus, RegistrationStatus, SessionId, SessionsFull, Strength,
-    Survey, Totals,
+    ClosedBy, Heartbeat, LivenessOptions, NodeStatus, ProbeTarget, RegistrationStatus, SessionId,
+    SessionsFull, Strength, Survey, Totals,
 };
 use crate::peer_messages::{LIVENESS_CHANNEL, QUERY_CHANNEL};
 use arc_swap::ArcSwapOption;
@@ -18,7 +20,7 @@ use raft::util::RunningClock;
 use raft::{Node, NodeId, PeerMessages, ProposeError};
 use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use storage::command::{Name, Origin};
 use storage::deliberate_bug::Bug;
@@ -84,6 +86,7 @@ impl Liveness {
             replica_disconnected: Notify::new(),
             stop: CancellationToken::new(),
             expired: expired_to,
+            probe_targets: OnceLock::new(),
         });
         Parts { liveness: Self { driver: driver.clone() }, messages: driver, expired }
     }
@@ -291,6 +294,7 @@ struct Driver {
     stop: CancellationToken,
     /// Publishes the connections to close.
     expired: mpsc::UnboundedSender<SessionId>,
+    probe_targets: OnceLock<mpsc::UnboundedSender<ProbeTarget>>,
 }
 
 impl Driver {

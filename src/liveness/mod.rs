@@ -7,12 +7,15 @@
 //! `driver` → `tracker` → `sessions`, `reporter`, `peers` (every node) and `leader` → `nodes`, `leases`,
 //! `disconnects`, `removals`, `guard`. Only `driver` waits, spawns tasks or reads a clock.
 //!
+//! `freezes` judges the probes that a node sends to its brokers, and ends the session of one that is frozen.
+//!
 //! `replicas` tracks the heartbeats of brokers in controller mode, on the same clock. The controller draws
 //! the conclusions.
 
 mod clock;
 mod disconnects;
 mod driver;
+mod freezes;
 mod guard;
 mod leader;
 mod leases;
@@ -29,6 +32,7 @@ mod tracker;
 mod tests;
 
 pub use driver::{Liveness, Parts};
+pub(crate) use freezes::{PROBE_STEP, ProbeOptions, ProbeTarget, ProbeVerdict};
 pub(crate) use replicas::{Heartbeat, Link, STARTING_GAPS, Sighting, Survey};
 
 use raft::NodeId;

@@ -45,6 +45,10 @@ impl<V> BoundedBrokerMap<V> {
         }
     }
 
+    pub(super) fn get(&self, key: &BrokerKey) -> Option<&V> {
+        self.values.get(key)
+    }
+
     pub(super) fn remove(&mut self, key: &BrokerKey) {
         if self.values.remove(key).is_some() {
             self.names_bytes -= key.name_bytes();
@@ -67,6 +71,8 @@ pub(super) struct Sessions {
     /// the last session. For brokers that do not fit in the map, the next leader starts the idle time at
     /// zero.
     pub(super) departed: BoundedBrokerMap<(Duration, bool)>,
+    /// The departed brokers that were frozen, each with its last sign of life.
+    pub(super) frozen: BoundedBrokerMap<Duration>,
     /// Disconnects that the leader has not settled yet, with the registration that each session belonged to.
     /// A disconnect that does not fit is reported only as a change; if that report is lost, the broker
     /// expires by timeout.
@@ -159,6 +165,7 @@ impl Sessions {
         self.names_bytes += key.name_bytes();
         self.connections.entry(session).or_default().insert(key.clone());
         self.departed.remove(key);
+        self.frozen.remove(key);
         Ok(())
     }
 
@@ -172,30 +179,61 @@ impl Sessions {
         by: ClosedBy,
         trust_after: Duration,
     ) -> Vec<SessionChange> {
-        let mut changes = Vec::new();
-        for key in self.connections.remove(&session).unwrap_or_default() {
-            let Some(broker) = self.brokers.get_mut(&key) else { continue };
-            let Some(ended) = broker.over.remove(&session) else { continue };
-            self.sessions -= 1;
-            self.names_bytes -= key.name_bytes();
-            let left = broker.strength();
-            let was_last_strong = ended == Strength::Strong && left != Some(Strength::Strong);
-            let registration = broker.incarnation.filter(|_| was_last_strong);
-            let by_peer = by == ClosedBy::Peer && broker.last_heartbeat >= trust_after;
-            let end = if by_peer { registration.map_or(End::ByPeer, End::Disconnect) } else { End::ByNode };
-            if left.is_none() {
-                if !self.not_registered.remove(&key) {
-                    self.departed.insert(&key, (broker.last_heartbeat, by_peer));
-                }
-                self.brokers.remove(&key);
-            }
-            if let End::Disconnect(incarnation) = end {
-                let newest = self.disconnects.values.get(&key).copied().max(Some(incarnation));
-                self.disconnects.insert(&key, newest.unwrap_or(incarnation));
-            }
-            changes.push(SessionChange::Ended(key, left, end));
+        let brokers = self.connections.remove(&session).unwrap_or_default();
+        brokers.into_iter().filter_map(|key| self.end(session, key, by, trust_after)).collect()
+    }
+
+    /// Ends a frozen broker's session as if the broker had closed it. The connection stays open, because other
+    /// brokers may share it, and so that the broker's first registration after waking succeeds.
+    pub(super) fn freeze(
+        &mut self,
+        session: SessionId,
+        key: &BrokerKey,
+        since: Duration,
+    ) -> Option<SessionChange> {
+        let key = self.connections.get_mut(&session)?.take(key)?;
+        if self.connections_of(&key).eq([session]) {
+            self.frozen.insert(&key, since);
         }
-        changes
+        // Unlike a close, the evidence cannot date from before this node's last pause or partition.
+        self.end(session, key, ClosedBy::Peer, Duration::ZERO)
+    }
+
+    fn end(
+        &mut self,
+        session: SessionId,
+        key: BrokerKey,
+        by: ClosedBy,
+        trust_after: Duration,
+    ) -> Option<SessionChange> {
+        let broker = self.brokers.get_mut(&key)?;
+        let ended = broker.over.remove(&session)?;
+        self.sessions -= 1;
+        self.names_bytes -= key.name_bytes();
+        let left = broker.strength();
+        let was_last_strong = ended == Strength::Strong && left != Some(Strength::Strong);
+        let registration = broker.incarnation.filter(|_| was_last_strong);
+        let by_peer = by == ClosedBy::Peer && broker.last_heartbeat >= trust_after;
+        let end = if by_peer { registration.map_or(End::ByPeer, End::Disconnect) } else { End::ByNode };
+        if left.is_none() {
+            if !self.not_registered.remove(&key) {
+                self.departed.insert(&key, (broker.last_heartbeat, by_peer));
+            }
+            self.brokers.remove(&key);
+        }
+        if let End::Disconnect(incarnation) = end {
+            let newest = self.disconnects.get(&key).copied().max(Some(incarnation));
+            self.disconnects.insert(&key, newest.unwrap_or(incarnation));
+        }
+        Some(SessionChange::Ended(key, left, end))
+    }
+
+    /// Returns the time of a broker's last heartbeat on any connection, if it has this session.
+    pub(super) fn last_heartbeat(&self, session: SessionId, key: &BrokerKey) -> Option<Duration> {
+        self.brokers
+            .get(key)
+            .filter(|broker| broker.over.contains_key(&session))
+            .map(|broker| broker.last_heartbeat)
     }
 
     /// Builds a report of all sessions and idle times, and clears the unreported heartbeats.

@@ -1,8 +1,11 @@
 //! All liveness state as one synchronous state machine. The driver advances its clock before each input.
 //! Nothing here waits, reads a clock or sends messages.
 
+mod probes;
+
 use super::clock::{InServiceClock, Now};
 use super::disconnects::is_current;
+use super::freezes::Freezes;
 use super::guard::Guard;
 use super::leader::{Leader, applied_index};
 use super::messages::{Message, Reply, Report, ReportAnswer, SessionChange, TableStatus};
@@ -43,6 +46,7 @@ pub(super) struct Tracker {
     pub(super) clock: InServiceClock,
     sessions: Sessions,
     replicas: Replicas,
+    pub(super) freezes: Freezes,
     /// See [`Tracker::note_first_heartbeat`].
     first_heartbeats: BTreeMap<SessionId, Now>,
     pub(super) reporter: Reporter,
@@ -70,6 +74,7 @@ impl Tracker {
             clock: InServiceClock::new(now),
             sessions: Sessions::new(KeyedHasher(process), options.sessions_max),
             replicas: Replicas::default(),
+            freezes: Freezes::default(),
             first_heartbeats: BTreeMap::new(),
             reporter: Reporter::new(process),
             peers: Peers::default(),
@@ -348,6 +353,7 @@ impl Tracker {
             }
             if table.live(&key).is_none() {
                 self.sessions.departed.remove(&key);
+                self.sessions.frozen.remove(&key);
                 to_close.extend(self.sessions.connections_of(&key).filter(|_| expired));
             }
         }
@@ -398,7 +404,9 @@ impl Tracker {
         let table = table?;
         // Answer requests that were waiting for a previous leader or for a removal to finish.
         self.reporter.answer_requests(|broker| leader.confirm(table, broker));
-        Some((leader.term, leader.decide(self.clock.now, table, &mut self.guard)))
+        let (term, mut changes) = (leader.term, leader.decide(self.clock.now, table, &mut self.guard));
+        changes.iter_mut().for_each(|change| self.name_freezes(change));
+        Some((term, changes))
     }
 
     /// Records the outcome of a removal proposal.

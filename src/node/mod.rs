@@ -23,6 +23,7 @@ pub(crate) mod status;
 pub use addresses::Advertised;
 pub use error::RunError;
 pub use listeners::Listeners;
+pub(crate) use open_files::spare_files;
 pub use open_files::{fit_open_files, raise_open_files};
 pub use options::{DIRECTORY_ID_KEY, NodeConfig};
 pub use running::RunningNode;

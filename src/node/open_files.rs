@@ -30,8 +30,7 @@ pub fn raise_open_files() -> u64 {
 /// # Errors
 /// Too few file descriptors would be left for connections.
 pub fn fit_open_files(config: &mut NodeConfig, files: u64) -> Result<Option<String>, RunError> {
-    let segments = config.snapshots.log_bytes_max / LogOptions::default().segment_bytes + MORE_SEGMENTS;
-    let reserved = RESERVED_FILES + segments;
+    let reserved = reserved_files(config);
     let left = files.saturating_sub(reserved);
     if left < CONNECTION_FILES_MIN {
         return Err(RunError::Refused(format!(
@@ -46,6 +45,11 @@ pub fn fit_open_files(config: &mut NodeConfig, files: u64) -> Result<Option<Stri
     config.notice_connections_max = notices.min(left / 4);
     let available = left - config.http_connections_max - config.notice_connections_max;
     let wanted = config.server.limits.connections;
+    // Probes get what is left. If that is little, they take it from notifications, which can wait.
+    if config.probe_timeout().is_some() {
+        let for_probes = config.notice_connections_max * 3 / 4;
+        config.notice_connections_max -= for_probes.saturating_sub(available.saturating_sub(wanted));
+    }
     if wanted <= available {
         return Ok(None);
     }
@@ -56,32 +60,53 @@ pub fn fit_open_files(config: &mut NodeConfig, files: u64) -> Result<Option<Stri
     )))
 }
 
+/// Returns how many files this process may open beyond the node's limits. Probes of brokers use them.
+pub(crate) fn spare_files(config: &NodeConfig) -> usize {
+    spare_of(config, getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX))
+}
+
+fn spare_of(config: &NodeConfig, files: u64) -> usize {
+    let left = usize::try_from(files.saturating_sub(reserved_files(config))).unwrap_or(usize::MAX);
+    let limits =
+        [config.server.limits.connections, config.http_connections_max, config.notice_connections_max];
+    // A caller of `run` may not have fitted the limits.
+    limits.into_iter().try_fold(left, usize::checked_sub).unwrap_or(left / 4)
+}
+
+fn reserved_files(config: &NodeConfig) -> u64 {
+    RESERVED_FILES + config.snapshots.log_bytes_max / LogOptions::default().segment_bytes + MORE_SEGMENTS
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::path::PathBuf;
 
-    /// Returns the client, HTTP and notification connection limits, and the warning.
-    fn fitted(files: u64, clients: usize) -> Result<([usize; 3], Option<String>), RunError> {
+    /// Returns the client, HTTP, notification and probe connection limits, and the warning.
+    fn fitted(files: u64, clients: usize) -> Result<([usize; 4], Option<String>), RunError> {
         let mut config = NodeConfig::new(1, PathBuf::new());
         config.server.limits.connections = clients;
         let warning = fit_open_files(&mut config, files)?;
-        let connections =
-            [config.server.limits.connections, config.http_connections_max, config.notice_connections_max];
+        let connections = [
+            config.server.limits.connections,
+            config.http_connections_max,
+            config.notice_connections_max,
+            spare_of(&config, files),
+        ];
         Ok((connections, warning))
     }
 
     #[test]
     fn connections_leave_files_for_the_log_and_the_other_nodes() {
-        assert_eq!(fitted(65_536, 20_000).unwrap(), ([20_000, 32, 1_024], None));
+        assert_eq!(fitted(65_536, 20_000).unwrap(), ([20_000, 32, 1_024, 44_320], None));
         let (connections, warning) = fitted(1_024, 20_000).unwrap();
-        assert_eq!(connections, [616, 32, 216]);
+        assert_eq!(connections, [616, 32, 54, 162]);
         let warning = warning.unwrap();
         for part in ["limit of 1024", "from 20000 to 616;", "`ulimit -n` to 21216"] {
             assert!(warning.contains(part), "{part} in {warning}");
         }
-        assert_eq!(fitted(1_024, 616).unwrap(), ([616, 32, 216], None), "as the warning says");
-        assert_eq!(fitted(200, 20_000).unwrap().0, [20, 10, 10]);
+        assert_eq!(fitted(1_024, 616).unwrap(), ([616, 32, 54, 162], None), "as the warning says");
+        assert_eq!(fitted(200, 20_000).unwrap().0, [20, 10, 3, 7]);
         let refused = fitted(175, 20_000).unwrap_err().to_string();
         assert!(refused.contains("may open 175 files") && refused.contains("at least 176"), "{refused}");
     }

@@ -2,11 +2,12 @@
 //! nothing here may touch the operating system.
 
 use super::background::{BackgroundTasks, Outbox};
+use super::broker_probes;
 use super::consensus_runtime::ConsensusRuntime;
 use super::tcp_brokers::TcpBrokers;
 use crate::controller::Brokers;
-use crate::limits::BACKUPS_MAX;
-use crate::liveness::{self, Liveness};
+use crate::limits::{BACKUPS_MAX, PROBED_BROKERS_MAX};
+use crate::liveness::{self, Liveness, ProbeOptions};
 use crate::namesrv::service::Service;
 use crate::node::config::POD_NAME_KEY;
 use crate::node::{NodeConfig, RunError, RunningNode, peer_queries};
@@ -49,7 +50,7 @@ pub struct Parts<P> {
     pub runtime: Arc<dyn Runtime>,
     /// Takes the notices for brokers. `None` sends them over TCP.
     pub outbox: Option<Outbox>,
-    /// Takes the controller's questions to brokers. `None` sends them over TCP.
+    /// Takes the probes and the controller's questions to brokers. `None` sends them over TCP.
     pub brokers: Option<Arc<dyn Brokers>>,
 }
 
@@ -58,6 +59,8 @@ pub(crate) struct Machine<'a> {
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) http_address: Option<SocketAddr>,
     pub(crate) disk_free_bytes: watch::Receiver<Option<u64>>,
+    /// How many files the probes of brokers may open.
+    pub(crate) spare_files: usize,
     pub(crate) consensus: &'a ConsensusRuntime,
 }
 
@@ -143,7 +146,14 @@ pub(crate) async fn assemble(
         conflicts: Arc::default(),
         node,
     };
-    let background = BackgroundTasks::of_node(&running, config, questions, outbox);
+    let mut background = BackgroundTasks::of_node(&running, config, questions, outbox);
+    if let Some(timeout) = config.probe_timeout() {
+        let targets_max = (machine.spare_files / broker_probes::FILES_PER_TARGET).min(PROBED_BROKERS_MAX);
+        background.spawn(
+            "broker probes",
+            broker_probes::start(running.clone(), ProbeOptions { timeout, targets_max }),
+        );
+    }
     let server = running.server.clone();
     let mut serving = BackgroundTasks::new(&running.node);
     serving.spawn("RocketMQ port", async move { server.run_on(clients, expired).await });

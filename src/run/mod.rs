@@ -3,6 +3,7 @@
 mod adoption;
 pub(crate) mod assembly;
 pub(crate) mod background;
+mod broker_probes;
 pub(crate) mod consensus_runtime;
 mod host_limits;
 mod launch;
@@ -152,7 +153,8 @@ async fn start(host: Host, mut config: NodeConfig, listeners: Listeners) -> Resu
         brokers: None,
     };
     let disk_free_bytes = directory.free_bytes.clone();
-    let machine = Machine { credentials, http_address, disk_free_bytes, consensus: &consensus };
+    let spare_files = crate::node::spare_files(&config);
+    let machine = Machine { credentials, http_address, disk_free_bytes, spare_files, consensus: &consensus };
     let assembled = assemble(&config, parts, machine).await?;
     let running = &assembled.running;
     let mut tasks = BackgroundTasks::new(&running.node);

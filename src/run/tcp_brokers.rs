@@ -1,13 +1,15 @@
-//! Carries the controller's questions to brokers over TCP, with the TLS settings and keys of notices.
+//! Carries probes and the controller's questions to brokers over TCP, with the TLS settings and keys of notices.
 
 use crate::controller::Brokers;
 use crate::namesrv::service::Service;
 use crate::node::client::{Connection, Identity};
 use crate::remoting::wire::RemotingCommand;
 use crate::security::credentials::Credentials;
+use crate::server::{ClientStream, DeadPeer};
 use crate::util::dns;
 use futures_util::future::BoxFuture;
-use std::io::ErrorKind;
+use raft::BoxedStream;
+use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +20,12 @@ use tokio::time::sleep;
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// A broker also takes sends this far below its port.
 const VIP_PORT_OFFSET: u16 = 2;
+/// A probe whose path is cut must fail before its silence counts against the broker.
+const CUT_PATH: DeadPeer = DeadPeer {
+    keepalive_idle: Duration::from_secs(3),
+    keepalive_interval: Duration::from_secs(1),
+    user_timeout: Duration::from_secs(3),
+};
 
 pub(super) struct TcpBrokers {
     pub(super) service: Arc<Service>,
@@ -37,6 +45,15 @@ impl Brokers for TcpBrokers {
 
     fn until_closed<'a>(&'a self, address: &'a str) -> BoxFuture<'a, bool> {
         Box::pin(async move { until_closed(address).await.is_some() })
+    }
+
+    fn connect(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<BoxedStream>> {
+        Box::pin(async move {
+            let mut stream = TcpStream::connect(address).await?;
+            stream.set_nodelay(true)?;
+            stream.detect_dead_peer(&CUT_PATH)?;
+            Ok(Box::new(stream) as BoxedStream)
+        })
     }
 }
 

@@ -51,6 +51,8 @@ pub enum Bug {
     FenceEndsEarly,
     /// The set epoch does not rise for a newcomer that has died.
     DeadNewcomerIsAwaited,
+    /// A broker counts as frozen although the probe could not connect to it.
+    UnreachableIsFrozen,
 }
 
 #[cfg(feature = "test-kit")]

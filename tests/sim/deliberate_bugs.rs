@@ -4,6 +4,7 @@
 use crate::controlled::has_controller;
 use crate::run;
 use crate::runbooks::Task;
+use crate::world::freezes::Disturbance;
 use crate::world::restore::is_restored;
 use storage::deliberate_bug::Bug;
 
@@ -170,4 +171,11 @@ fn dead_newcomer_is_awaited() {
         (0..SEEDS_MAX).filter(|seed| has_controller(*seed)),
         "has acknowledged nothing",
     );
+}
+
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn unreachable_is_frozen() {
+    let probed = (0..SEEDS_MAX).filter(|seed| Disturbance::of(*seed).is_some());
+    assert_caught_by(Bug::UnreachableIsFrozen, probed, "a running broker was removed");
 }

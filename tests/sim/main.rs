@@ -14,6 +14,7 @@
 mod brokers;
 mod clients;
 mod controlled;
+mod default_broker;
 mod deliberate_bugs;
 mod dice;
 mod disk;

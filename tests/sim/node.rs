@@ -350,17 +350,18 @@ impl Starting {
         tokio::spawn(async move { log.write(clock, dice, stall_one_in).await });
         self.network.listen(self.id, &peer_address(self.id), Some(PEER_USER_TIMEOUT));
         let (network, host_id) = (Arc::clone(&self.network), self.id);
+        let port = SimPort { network: Arc::clone(&network), host_id, clock };
         let parts = Parts {
             log: disk.log,
             snapshots: Arc::new(self.disk.snapshots.clone()),
             directory: disk.directory,
             directory_id: disk.directory_id,
-            network: Arc::new(SimPeers { network: Arc::clone(&network), host_id, clock }),
+            network: Arc::new(SimPeers { network, host_id, clock }),
             peer_address: ([0, 0, 0, 0], 9_976).into(),
-            clients: SimPort { network, host_id, clock },
+            clients: port.clone(),
             runtime: Arc::clone(&self.runtime),
             outbox: Some(self.outbox()),
-            brokers: Some(Arc::new(Questions::new(host_id, &self.record, self.setup.seed))),
+            brokers: Some(Arc::new(Questions::new(port, &self.record, self.setup.seed))),
         };
         assemble(&self.config(), parts)
             .await

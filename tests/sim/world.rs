@@ -3,6 +3,7 @@
 mod controller_commands;
 mod evictions;
 mod failovers;
+pub(crate) mod freezes;
 mod links;
 mod maintenance;
 mod membership;

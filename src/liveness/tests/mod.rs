@@ -2,6 +2,7 @@
 //! step by step.
 
 mod brokers;
+mod freezes;
 mod guard_rules;
 mod leader_rules;
 mod replicas;
@@ -15,7 +16,7 @@ use storage::route_info::{BrokerKey, BrokerLiveInfo};
 
 /// Returns the key of broker number `n`.
 pub(super) fn key(n: impl std::fmt::Display) -> BrokerKey {
-    BrokerKey { cluster: "c".into(), address: format!("{n}").into() }
+    BrokerKey { cluster: "c".into(), address: format!("10.0.0.1:{n}").into() }
 }
 
 pub(super) const fn ms(n: u64) -> Duration {

@@ -443,7 +443,7 @@ impl Service {
         if matches!(request, Request::BrokerHeartbeat(_)) && table.live(&broker).is_none() {
             self.heartbeats_unknown.add_one();
         }
-        self.liveness.heartbeat(session.id, &broker, Strength::Weak)
+        self.liveness.heartbeat_from(session.id, session.ip, &broker, Strength::Weak, table)
     }
 }
 

@@ -142,6 +142,14 @@ const GENERAL: &[Setting] = &[
         "ms",
         "the connection is closed when data or probes stay unacknowledged this long; 0: the kernel's default",
     ),
+    Setting::number(
+        Group::DeadHosts,
+        crate::node::options::PROBE_TIMEOUT_KEY,
+        |c| Slot::Digits(c.node.probe_timeout_mut()),
+        (0, 3_600),
+        "seconds",
+        "a broker that accepts connections but answers nothing for this long is removed; 0: brokers are not probed",
+    ),
     Setting::switch(
         Group::Guard,
         "massEvictionGuard",

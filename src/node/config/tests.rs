@@ -152,7 +152,7 @@ fn printed_settings_round_trip() {
          stateBytesMax=2000000\nincompleteFramesBytesMax=2000000\nparsedRegistrationsBytesMax=2000000\n\
          unsentRepliesBytesMax=2000000\nframeTimeoutSeconds=1\nadvertiseAddress=a:3\nadvertiseHttpAddress=a:4\n\
          frameBytesMax=100000\nwriteBufferBytesMax=100000\nbrokerKeepAliveIdleSeconds=1\n\
-         brokerKeepAliveIntervalSeconds=1\nbrokerTcpUserTimeoutMillis=1\nrouteCacheBytesMax=1\n\
+         brokerKeepAliveIntervalSeconds=1\nbrokerTcpUserTimeoutMillis=1\nbrokerProbeTimeoutSeconds=1\nrouteCacheBytesMax=1\n\
          writeStallMillis=1\nregistrationBytesMax=2000000\nregistrationTopicsMax=1\nsessionsMax=1\n\
          snapshotLogBytes=2000000\nsnapshotEntries=1\nsnapshotAgeSeconds=1\nlogBytesMax=2000000\n\
          recentLogBytesMax=1\nbatchCommandsMax=1\nrecoveryWaitSeconds=1\nstalenessMaxMillis=1\n\

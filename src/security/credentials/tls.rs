@@ -126,7 +126,16 @@ pub(crate) async fn connect(address: &str, tls: Option<Arc<ClientConfig>>) -> io
     })?;
     // Otherwise Nagle's algorithm delays a small request until the previous one is acknowledged.
     stream.set_nodelay(true)?;
-    let Some(config) = tls else { return Ok(Box::new(stream)) };
+    secure(Box::new(stream), address, tls).await
+}
+
+/// Starts TLS on a connection to `address`, if `tls` is set.
+pub(crate) async fn secure(
+    stream: BoxedStream,
+    address: &str,
+    tls: Option<Arc<ClientConfig>>,
+) -> io::Result<BoxedStream> {
+    let Some(config) = tls else { return Ok(stream) };
     // rustls reads 4 KiB at a time.
     let stream = BufReader::with_capacity(READ_BYTES, stream);
     let connected = Box::pin(TlsConnector::from(config).connect(raft::server_name(address)?, stream)).await;

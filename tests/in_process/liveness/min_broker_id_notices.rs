@@ -49,8 +49,10 @@ async fn forward_requests(mut stream: TcpStream, to: mpsc::UnboundedSender<Remot
     let mut bytes = BytesMut::new();
     while stream.read_buf(&mut bytes).await.is_ok_and(|read| read > 0) {
         while let Some(command) = decoder.next(&mut bytes).unwrap() {
-            // Some tests ignore what this port receives.
-            let _ = to.send(command);
+            // Probes are not oneway. Some tests ignore what this port receives.
+            if command.is_oneway() {
+                let _ = to.send(command);
+            }
         }
     }
 }

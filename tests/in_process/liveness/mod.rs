@@ -2,6 +2,7 @@
 
 mod disconnects;
 mod expiry;
+mod freezes;
 mod min_broker_id_notices;
 mod quorum;
 mod races;

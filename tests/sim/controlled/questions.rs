@@ -1,19 +1,23 @@
 //! How replicas answer a node's questions. A question and its answer can each be late, or be held by a partition.
 
 use super::{Settings, Shared, State};
+use crate::default_broker;
 use crate::dice::Dice;
+use crate::network::SimPort;
 use crate::record::Record;
 use futures_util::future::BoxFuture;
-use raft::NodeId;
+use raft::BoxedStream;
 use raft_namesrv::test_kit::Brokers;
 use raft_namesrv::wire::RemotingCommand;
 use serde_json::json;
+use std::io;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, Weak};
 use tokio::time::sleep;
 
-/// One node's way to the replicas.
+/// One node's way to the replicas, and to the broker that it probes.
 pub(crate) struct Questions {
-    node: NodeId,
+    port: SimPort,
     record: Arc<Record>,
     dice: Mutex<Dice>,
     /// The replicas refuse all questions, as with ACL 1.0.
@@ -21,17 +25,17 @@ pub(crate) struct Questions {
 }
 
 impl Questions {
-    pub(crate) fn new(node: NodeId, record: &Arc<Record>, seed: u64) -> Self {
+    pub(crate) fn new(port: SimPort, record: &Arc<Record>, seed: u64) -> Self {
         let are_refused = Dice::of(seed, "refused questions", 0).chance(25);
         Self {
-            node,
             record: Arc::clone(record),
-            dice: Mutex::new(Dice::of(seed, "questions", node)),
+            dice: Mutex::new(Dice::of(seed, "questions", port.host_id)),
+            port,
             are_refused,
         }
     }
 
-    async fn connect(&self, address: &str) -> Option<Arc<Shared>> {
+    async fn reach(&self, address: &str) -> Option<Arc<Shared>> {
         let replica =
             self.record.lock().replicas.iter().filter_map(Weak::upgrade).find(|r| r.address == address)?;
         self.travel(&replica).await;
@@ -48,7 +52,8 @@ impl Questions {
         let is_linked = |from, to| replica.network.linked(from, to) && !replica.state().has_vanished;
         loop {
             sleep(delay()).await;
-            if is_linked(self.node, replica.host_id) && is_linked(replica.host_id, self.node) {
+            if is_linked(self.port.host_id, replica.host_id) && is_linked(replica.host_id, self.port.host_id)
+            {
                 return;
             }
         }
@@ -62,9 +67,9 @@ impl Brokers for Questions {
         request: RemotingCommand,
     ) -> BoxFuture<'a, Option<RemotingCommand>> {
         Box::pin(async move {
-            let replica = self.connect(address).await?;
+            let replica = self.reach(address).await?;
             while !replica.state().is_responsive() {
-                self.connect(address).await?;
+                self.reach(address).await?;
             }
             let body = if self.are_refused { String::new() } else { replica.state().answer(request.code) };
             self.travel(&replica).await;
@@ -74,13 +79,17 @@ impl Brokers for Questions {
 
     fn until_closed<'a>(&'a self, address: &'a str) -> BoxFuture<'a, bool> {
         Box::pin(async move {
-            let Some(replica) = self.connect(address).await else { return false };
+            let Some(replica) = self.reach(address).await else { return false };
             while replica.state().has_clients() {
                 self.travel(&replica).await;
             }
             self.travel(&replica).await;
             true
         })
+    }
+
+    fn connect(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<BoxedStream>> {
+        Box::pin(default_broker::connect(&self.port, address))
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::controlled::ReplicaFault;
 use crate::dice::Dice;
 use crate::runbooks::Task;
+use crate::world::freezes::Disturbance;
 
 /// What the faults must lead to in some runs, as counted by `Record::occurred`.
 const EFFECTS: &[&str] = &[
@@ -135,5 +136,11 @@ pub(crate) fn expected() -> impl Iterator<Item = String> {
     let of_brokers = BrokerFault::WEIGHTS.iter().map(|(kind, _)| format!("{kind:?}"));
     let of_replicas = ReplicaFault::WEIGHTS.iter().map(|(kind, _)| format!("{kind:?}"));
     let tasks = Task::ALL.map(|task| format!("{task:?}"));
-    of_nodes.chain(of_brokers).chain(of_replicas).chain(tasks).chain(EFFECTS.iter().map(ToString::to_string))
+    let of_probes = Disturbance::ALL.map(|kind| format!("{kind:?}"));
+    of_nodes
+        .chain(of_brokers)
+        .chain(of_probes)
+        .chain(of_replicas)
+        .chain(tasks)
+        .chain(EFFECTS.iter().map(ToString::to_string))
 }

@@ -91,6 +91,12 @@ impl Network {
         }
     }
 
+    /// Refuses the connections that `from` opens to `to`, and silences the open ones, until [`Self::heal`].
+    pub(crate) fn refuse(&self, from: HostId, to: HostId) {
+        self.filter(from, to, Filter::DropsAll);
+        self.lock().paths.rejecting.insert((from, to));
+    }
+
     /// Filters the connections that `from` opens to `to`, until [`Self::heal`].
     pub(crate) fn filter(&self, from: HostId, to: HostId, filter: Filter) {
         self.lock().paths.filters.insert((from, to), filter);

@@ -1,5 +1,6 @@
 //! The phases of a run, in order.
 
+use super::freezes::Disturbance;
 use super::restore::is_restored;
 use super::{GUARD_WINDOW, HANGING_BROKER, Outcome, VANISHING_BROKER, World};
 use crate::brokers::Broker;
@@ -114,6 +115,8 @@ impl World {
         self.await_groups("at the end")?;
         if is_restored(seed) {
             self.restore(seed, &backup, limit)?;
+        } else if let Some(disturbance) = Disturbance::of(seed) {
+            self.freeze_a_broker(seed, disturbance)?;
         }
         // The controlled groups would count toward the guard's share.
         if self.guarded && !has_controller(seed) {
@@ -420,7 +423,7 @@ impl World {
         self.await_check(when, within, |world| topics::check_converged(&world.brokers, &world.table()))
     }
 
-    fn await_check(
+    pub(super) fn await_check(
         &mut self,
         when: &str,
         within: Duration,

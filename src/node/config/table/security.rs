@@ -64,7 +64,7 @@ pub(super) const SECURITY: &[Setting] = &[
         "tls.protocols",
         |c| Slot::List(&mut c.node.credentials.java.protocols),
         "TLSv1.2,TLSv1.3",
-        "TLS versions for the RocketMQ port and for notices to brokers; empty: both",
+        "TLS versions for the RocketMQ port and for calls to brokers; empty: both",
     ),
     Setting::switch(
         Group::Tls,
@@ -117,7 +117,7 @@ pub(super) const SECURITY: &[Setting] = &[
         Group::Tls,
         "tls.enable",
         |c| Slot::Switch(&mut c.node.credentials.java.enable),
-        "send notices to brokers over TLS; defaults to true if tls.server.mode is enforcing",
+        "send notices and probes to brokers over TLS; defaults to true if tls.server.mode is enforcing",
     ),
     Setting::text(
         Group::Tls,

@@ -216,7 +216,8 @@ impl PendingRegistration {
     }
 
     fn heartbeat(&self, strength: Strength) -> Result<(), Reply> {
-        let noted = self.registrar.liveness.heartbeat(self.sender.session.id, self.received.key(), strength);
+        let (session, key, table) = (&self.sender.session, self.received.key(), self.registrar.table());
+        let noted = self.registrar.liveness.heartbeat_from(session.id, session.ip, key, strength, &table);
         noted.map_err(|_| Reply::busy())
     }
 }

@@ -49,11 +49,21 @@ pub(crate) enum ProbeVerdict {
     Frozen,
 }
 
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum ProbeEnd {
+    Answered,
+    /// The broker is alive, but has logged a stack trace, as it does with ACL 1.0.
+    AnsweredWithError,
+    #[default]
+    Unanswered,
+}
+
 #[derive(Debug, Default)]
 struct Watch {
     /// In-service time of the last answer. Without one, the broker may be unable to answer, and is not judged.
     answered: Option<Duration>,
-    /// The probes in a row that got no answer.
+    last_end: ProbeEnd,
+    /// The probes in a row that got an error or no answer.
     failures: u32,
     probe: Option<Unanswered>,
 }
@@ -169,19 +179,20 @@ impl Freezes {
     }
 
     /// Ends a probe, and returns the time until the next one.
-    pub(super) fn end(&mut self, now: Duration, target: &ProbeTarget, is_answered: bool) -> Duration {
+    pub(super) fn end(&mut self, now: Duration, target: &ProbeTarget, end: ProbeEnd) -> Duration {
         let Some(watch) = self.watches.get_mut(target) else { return Duration::ZERO };
-        *watch = if is_answered {
-            Watch { answered: Some(now), ..Watch::default() }
-        } else {
-            Watch { answered: watch.answered, failures: watch.failures.saturating_add(1), probe: None }
+        *watch = Watch {
+            answered: if end == ProbeEnd::Unanswered { watch.answered } else { Some(now) },
+            last_end: end,
+            failures: if end == ProbeEnd::Answered { 0 } else { watch.failures.saturating_add(1) },
+            probe: None,
         };
         self.options.period() * 2_u32.saturating_pow(watch.failures.saturating_sub(1)).min(BACKOFF_MAX)
     }
 
     /// Counts the targets that answered their last probe.
     pub(super) fn answering(&self) -> usize {
-        self.watches.values().filter(|watch| watch.answered.is_some() && watch.failures == 0).count()
+        self.watches.values().filter(|watch| watch.last_end != ProbeEnd::Unanswered).count()
     }
 }
 

@@ -32,7 +32,7 @@ mod tracker;
 mod tests;
 
 pub use driver::{Liveness, Parts};
-pub(crate) use freezes::{PROBE_STEP, ProbeOptions, ProbeTarget, ProbeVerdict};
+pub(crate) use freezes::{PROBE_STEP, ProbeEnd, ProbeOptions, ProbeTarget, ProbeVerdict};
 pub(crate) use replicas::{Heartbeat, Link, STARTING_GAPS, Sighting, Survey};
 
 use raft::NodeId;

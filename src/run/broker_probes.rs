@@ -1,8 +1,9 @@
 //! Sends probes to brokers. Liveness decides whom to probe, and what silence means.
 
-use crate::liveness::{PROBE_STEP, ProbeOptions, ProbeTarget, ProbeVerdict};
+use crate::liveness::{PROBE_STEP, ProbeEnd, ProbeOptions, ProbeTarget, ProbeVerdict};
 use crate::node::RunningNode;
-use crate::remoting::wire::{RemotingCommand, Serialization, encode};
+use crate::remoting::wire::codes::result::SYSTEM_ERROR;
+use crate::remoting::wire::{Decoder, RemotingCommand, Serialization, encode};
 use crate::security::credentials::tls;
 use bytes::BytesMut;
 use futures_util::{FutureExt, StreamExt, stream};
@@ -11,12 +12,13 @@ use std::io::{self, ErrorKind};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep_until, timeout};
 
 /// Brokers answer it without logging. It needs a body, or 4.x logs a stack trace.
 const CHECK_CLIENT_CONFIG: i32 = 46;
-const READ_BYTES: usize = 512;
+/// Enough for a probe, and for most answers.
+const FRAME_BYTES: usize = 512;
 /// Anything longer is not from a broker.
 const ANSWER_BYTES_MAX: usize = 16 << 10;
 /// Probes start at multiples of this, so that a large fleet needs few wakeups.
@@ -24,7 +26,11 @@ const BATCH_MS: u128 = 100;
 /// A broker that stops for a moment is dialed again while its lasting connection stays open.
 pub(super) const FILES_PER_TARGET: usize = 2;
 
-type Link = BufReader<BoxedStream>;
+/// A connection on which the broker has answered.
+struct Link {
+    stream: BoxedStream,
+    end: ProbeEnd,
+}
 
 struct Prober {
     running: RunningNode,
@@ -53,12 +59,12 @@ impl Prober {
             link = answered
                 .inspect_err(|error| tracing::debug!(broker = %target.address, %error, "probe failed"))
                 .ok();
-            let due = (self.started.elapsed() + liveness.end_probe(&target, link.is_some())).as_millis();
+            let end = link.as_ref().map_or(ProbeEnd::Unanswered, |link| link.end);
+            let due = (self.started.elapsed() + liveness.end_probe(&target, end)).as_millis();
             sleep_until(self.started + Duration::from_millis((due - due % BATCH_MS) as u64)).await;
         }
     }
 
-    /// Returns the connection on which the broker answered.
     async fn probe(&self, target: &ProbeTarget, link: Option<Link>) -> io::Result<Link> {
         let has_new_connection = AtomicBool::new(false);
         let mut asking = pin!(self.ask_twice(target, link, &has_new_connection));
@@ -82,7 +88,7 @@ impl Prober {
         link: Option<Link>,
         is_connected: &AtomicBool,
     ) -> io::Result<Link> {
-        let mut on_old = pin!(async { self.ask(target, link?).await.ok() }.fuse());
+        let mut on_old = pin!(async { self.ask(target, link?.stream).await.ok() }.fuse());
         if let Ok(Some(link)) = timeout(self.options.period(), &mut on_old).await {
             return Ok(link);
         }
@@ -92,7 +98,7 @@ impl Prober {
             is_connected.store(true, Ordering::Relaxed);
             let config = self.running.credentials.notices.as_ref().map(|tls| tls.load_full());
             let stream = tls::secure(stream, &target.address.to_string(), config).await?;
-            self.ask(target, BufReader::with_capacity(READ_BYTES, stream)).await
+            self.ask(target, stream).await
         };
         // A broker that has run out of files answers only on the old connection.
         tokio::select! {
@@ -102,21 +108,27 @@ impl Prober {
         }
     }
 
-    /// Any answer is a sign of life, also a refusal, so it is not parsed.
-    async fn ask(&self, target: &ProbeTarget, mut link: Link) -> io::Result<Link> {
+    /// Any answer is a sign of life, also a refusal.
+    async fn ask(&self, target: &ProbeTarget, mut stream: BoxedStream) -> io::Result<Link> {
         let request = RemotingCommand::request(CHECK_CLIENT_CONFIG, 1).with_body("{}");
         let request = self.running.service.sign_for(&target.broker.address, request);
-        let mut frame = BytesMut::new();
+        let mut frame = BytesMut::with_capacity(FRAME_BYTES);
         encode(&request.head(), &request.body, Serialization::Json, &mut frame);
-        link.write_all(&frame).await?;
-        link.flush().await?;
-        let length = link.read_u32().await? as usize;
-        if length > ANSWER_BYTES_MAX {
-            return Err(ErrorKind::InvalidData.into());
+        stream.write_all(&frame).await?;
+        stream.flush().await?;
+        frame.clear();
+        let mut decoder = Decoder::new(ANSWER_BYTES_MAX);
+        while stream.read_buf(&mut frame).await? > 0 {
+            if let Some(answer) = decoder.next(&mut frame).map_err(io::Error::other)? {
+                let end = if answer.code == SYSTEM_ERROR {
+                    ProbeEnd::AnsweredWithError
+                } else {
+                    ProbeEnd::Answered
+                };
+                return Ok(Link { stream, end });
+            }
         }
-        frame.resize(length, 0);
-        link.read_exact(&mut frame).await?;
-        Ok(link)
+        Err(ErrorKind::UnexpectedEof.into())
     }
 
     fn warn(&self, target: &ProbeTarget) {

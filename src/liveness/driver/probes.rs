@@ -1,7 +1,7 @@
 //! The part of the handle that the task which probes brokers uses.
 
 use super::Liveness;
-use crate::liveness::{ProbeOptions, ProbeTarget, ProbeVerdict, SessionId, SessionsFull, Strength};
+use crate::liveness::{ProbeEnd, ProbeOptions, ProbeTarget, ProbeVerdict, SessionId, SessionsFull, Strength};
 use core::net::IpAddr;
 use std::time::Duration;
 use storage::RouteInfo;
@@ -47,8 +47,8 @@ impl Liveness {
     }
 
     /// Ends a probe, and returns the time until the next one.
-    pub(crate) fn end_probe(&self, target: &ProbeTarget, is_answered: bool) -> Duration {
-        self.driver.with(|tracker| tracker.end_probe(target, is_answered))
+    pub(crate) fn end_probe(&self, target: &ProbeTarget, end: ProbeEnd) -> Duration {
+        self.driver.with(|tracker| tracker.end_probe(target, end))
     }
 
     /// Counts the brokers that answered their last probe.

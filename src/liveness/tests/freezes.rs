@@ -1,6 +1,8 @@
 //! Whom a node probes, and when silence removes a broker.
 
-use super::super::{ClosedBy, PROBE_STEP, ProbeOptions, ProbeTarget, ProbeVerdict, SessionId, Strength};
+use super::super::{
+    ClosedBy, PROBE_STEP, ProbeEnd, ProbeOptions, ProbeTarget, ProbeVerdict, SessionId, Strength,
+};
 use super::brokers::registered;
 use super::world::{NODES, STEP, World};
 use super::{key, ms, secs};
@@ -38,14 +40,14 @@ impl Probed {
     /// The broker has answered, and the next probe has just begun.
     fn answering(nodes: &[NodeId]) -> Self {
         let mut probed = Self::by(nodes);
-        probed.next_probe(true);
+        probed.next_probe(ProbeEnd::Answered);
         probed
     }
 
     /// Ends a probe and begins the next. Returns the time between them.
-    fn next_probe(&mut self, is_answered: bool) -> Duration {
-        let end = |(node, target): &(_, _)| self.world.tracker(*node).end_probe(target, is_answered);
-        let delay = self.targets.iter().map(end).max().unwrap();
+    fn next_probe(&mut self, end: ProbeEnd) -> Duration {
+        let finish = |(node, target): &(_, _)| self.world.tracker(*node).end_probe(target, end);
+        let delay = self.targets.iter().map(finish).max().unwrap();
         self.world.run(delay);
         let table = self.world.table.clone();
         for (node, target) in &self.targets {
@@ -98,7 +100,7 @@ fn frozen_broker_is_removed_ten_seconds_after_its_last_answer() {
 fn silence_proves_nothing_without_a_new_connection_or_an_earlier_answer() {
     assert_eq!(Probed::answering(&NODES).wait(secs(60), false), ProbeVerdict::GiveUp);
     let mut probed = Probed::by(&NODES);
-    probed.next_probe(false);
+    probed.next_probe(ProbeEnd::Unanswered);
     assert_eq!(probed.wait(secs(60), true), ProbeVerdict::GiveUp);
 }
 
@@ -109,7 +111,7 @@ fn broker_gets_time_to_answer_once_the_path_is_back() {
     probed.assert_frozen_after(secs(5));
 
     let mut probed = Probed::answering(&NODES);
-    assert_eq!([(); 6].map(|()| probed.next_probe(false).as_secs()), [2, 4, 8, 16, 32, 32]);
+    assert_eq!([(); 6].map(|()| probed.next_probe(ProbeEnd::Unanswered).as_secs()), [2, 4, 8, 16, 32, 32]);
     probed.assert_frozen_after(secs(8));
 }
 
@@ -139,7 +141,7 @@ fn freeze_counts_while_closes_are_distrusted() {
     probed.world.run(secs(3));
     probed.world.cut.clear();
     probed.world.run(ms(500));
-    probed.next_probe(true);
+    probed.next_probe(ProbeEnd::Answered);
     probed.assert_frozen_after(secs(8));
     assert!(!probed.world.has(0));
 }
@@ -164,6 +166,14 @@ fn broker_that_registers_but_no_longer_answers_is_removed_once() {
     probed.assert_frozen_after(secs(8));
     probed.world.register(0, secs(120), &NODES);
     probed.world.hang(0);
-    probed.next_probe(false);
+    probed.next_probe(ProbeEnd::Unanswered);
     assert_eq!(probed.wait(secs(60), true), ProbeVerdict::GiveUp);
+}
+
+#[test]
+fn broker_that_answers_with_errors_is_probed_rarely_but_still_judged() {
+    let mut probed = Probed::by(&NODES);
+    assert_eq!([(); 5].map(|()| probed.next_probe(ProbeEnd::AnsweredWithError).as_secs()), [2, 4, 8, 16, 32]);
+    assert_eq!(probed.world.tracker(1).freezes.answering(), 1);
+    probed.assert_frozen_after(secs(8));
 }

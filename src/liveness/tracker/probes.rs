@@ -1,7 +1,7 @@
 //! Connects the probes of brokers with their sessions and removals.
 
 use super::Tracker;
-use crate::liveness::{ProbeTarget, ProbeVerdict};
+use crate::liveness::{ProbeEnd, ProbeTarget, ProbeVerdict};
 use std::time::Duration;
 use storage::command::Cause;
 use storage::route_info::BrokerKey;
@@ -26,8 +26,8 @@ impl Tracker {
         verdict
     }
 
-    pub(crate) fn end_probe(&mut self, target: &ProbeTarget, is_answered: bool) -> Duration {
-        self.freezes.end(self.clock.now.in_service, target, is_answered)
+    pub(crate) fn end_probe(&mut self, target: &ProbeTarget, end: ProbeEnd) -> Duration {
+        self.freezes.end(self.clock.now.in_service, target, end)
     }
 
     /// Gives silence as the cause for each broker that this node found frozen. Reports cannot tell a freeze from a close.

@@ -15,6 +15,8 @@ use tokio::time::{Duration, sleep};
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum State {
     Running,
+    /// It answers with code 1, as with ACL 1.0.
+    Failing,
     Frozen,
     /// Old connections are silent, and new ones are closed.
     BehindFirewall,
@@ -22,7 +24,7 @@ enum State {
     SlowAndOutOfFiles,
 }
 
-/// A broker's port, which refuses every probe as a broker with ACL does.
+/// A broker's port, which refuses every probe as a broker with ACL 2.0 does.
 struct Listening {
     broker: Broker,
     state: watch::Sender<State>,
@@ -74,15 +76,14 @@ async fn answer(
         let mut frame = vec![0; stream.read_u32().await.ok()? as usize];
         stream.read_exact(&mut frame).await.ok()?;
         assert!(String::from_utf8_lossy(&frame).contains(r#""code":46"#) && frame.ends_with(b"}{}"));
-        let state = *states
-            .wait_for(|state| matches!(state, State::Running | State::SlowAndOutOfFiles))
-            .await
-            .ok()?;
+        let state =
+            *states.wait_for(|state| !matches!(state, State::Frozen | State::BehindFirewall)).await.ok()?;
+        let code = if state == State::Failing { 1 } else { 16 };
         if state == State::SlowAndOutOfFiles {
             sleep(Duration::from_millis(700)).await;
         }
         stream
-            .write_all(&bytes_of(&RemotingCommand { flag: 1, ..RemotingCommand::request(16, 1) }))
+            .write_all(&bytes_of(&RemotingCommand { flag: 1, ..RemotingCommand::request(code, 1) }))
             .await
             .ok()?;
         answers.fetch_add(1, Ordering::Relaxed);
@@ -125,4 +126,17 @@ async fn third_host_is_not_called_and_zero_switches_probing_off() {
     let mut connection = registered(&on, &third.broker).await;
     Listening::on("127.0.0.1", "later").await.register_and_become(&mut connection, State::Running).await;
     assert_eq!((third.answers(), unprobed.answers()), (0, 0));
+}
+
+#[tokio::test]
+async fn broker_that_logs_an_error_for_each_probe_gets_few() {
+    let node = probing_for("2").await;
+    let (failing, other) =
+        (Listening::on("127.0.0.1", "failing").await, Listening::on("127.0.0.1", "other").await);
+    failing.state.send_replace(State::Failing);
+    let _open = (registered(&node, &failing.broker).await, registered(&node, &other.broker).await);
+    until("the other is far ahead", async || {
+        failing.answers() > 0 && other.answers() > failing.answers() + 6
+    })
+    .await;
 }

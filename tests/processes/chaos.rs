@@ -101,7 +101,9 @@ fn interrupt_heals_checks_and_cleans_up() {
     assert!(std::fs::read_to_string(dir.path().join("report.html")).unwrap().contains("<title>paused"));
 
     let history = dir.path().join("history.jsonl");
-    assert_eq!(run(&["chaos", "check", history.to_str().unwrap()]).status.code(), Some(code));
+    let checked = run(&["chaos", "check", history.to_str().unwrap()]);
+    assert_eq!(checked.status.code(), Some(code));
+    assert!(String::from_utf8_lossy(&checked.stdout).contains("a frozen broker leaves"), "{checked:?}");
     let (code, stderr) = failure_of(&["chaos", "--out", dir.path().to_str().unwrap()]);
     assert!(code == 1 && stderr.contains("Choose another --out"), "{stderr}");
 }

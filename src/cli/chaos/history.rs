@@ -30,6 +30,7 @@ pub(super) enum Record {
         groups: Route,
     },
     Broker(BrokerEvent),
+    Freeze(Freeze),
     Controller(ControllerReply),
     Replica(ReplicaEvent),
     ControlledRoute(ControlledRoute),
@@ -146,6 +147,19 @@ pub(super) struct BrokerEvent {
     pub(super) alive: bool,
 }
 
+/// A broker with a long timeout froze after it had answered the probes of every node.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Freeze {
+    pub(super) address: String,
+    /// When it began to register.
+    pub(super) started: Micros,
+    pub(super) at: Micros,
+    /// The starts of the linearizable lookups that still showed it.
+    pub(super) shown: Vec<Micros>,
+    /// Whether a later one did not.
+    pub(super) left: bool,
+}
+
 /// The state of a controlled group, as a request between `start` and `end` returned it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct ControllerReply {
@@ -256,6 +270,7 @@ pub(super) struct History {
     pub(super) ops: Vec<Op>,
     pub(super) routes: BTreeMap<String, Route>,
     pub(super) brokers: Vec<BrokerEvent>,
+    pub(super) freezes: Vec<Freeze>,
     pub(super) controller_replies: Vec<ControllerReply>,
     pub(super) replicas: Vec<ReplicaEvent>,
     pub(super) controlled_routes: Vec<ControlledRoute>,
@@ -301,6 +316,7 @@ impl History {
                 Record::Op(op) => history.ops.push(op),
                 Record::Route { digest, groups } => drop(history.routes.insert(digest, groups)),
                 Record::Broker(event) => history.brokers.push(event),
+                Record::Freeze(freeze) => history.freezes.push(freeze),
                 Record::Controller(reply) => history.controller_replies.push(reply),
                 Record::Replica(event) => history.replicas.push(event),
                 Record::ControlledRoute(route) => history.controlled_routes.push(route),

@@ -54,9 +54,15 @@ pub(super) fn check(history: &History) -> Verdict {
         ("writes at a healthy majority succeed", progress::writes_succeed(history)),
         ("all nodes converge", availability::converged(history)),
     ];
+    if !history.freezes.is_empty() {
+        rules.push(("a frozen broker leaves", progress::frozen_brokers_leave(history)));
+    }
     let mut omissions = Vec::new();
     if history.run.attached {
-        omissions.push("Not checked: crashes, because this command did not start the nodes".to_owned());
+        omissions.push(
+            "Not checked: crashes and frozen brokers, because this command did not start the nodes"
+                .to_owned(),
+        );
     } else {
         rules.push(("no node crashes", availability::no_crash(history)));
     }

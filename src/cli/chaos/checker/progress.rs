@@ -3,13 +3,13 @@
 
 use super::finding::Finding;
 use crate::cli::chaos::history::{
-    BrokerEvent, ControllerReply, History, Micros, Op, Outcome, Request, Role, SECOND, Slot, seconds,
+    BrokerEvent, ControllerReply, Effect, History, Micros, Op, Outcome, Request, Role, SECOND, Slot, seconds,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Several elections and client timeouts fit in this.
 const WRITE_OUTAGE_MAX: Micros = 10 * SECOND;
-/// Twice the timeout of the workload's brokers.
+/// Twice the timeout of the workload's brokers, and of probes.
 const DOUBT_SECONDS: usize = 20;
 const VIOLATION_SECONDS: usize = 30;
 
@@ -142,6 +142,24 @@ pub(super) fn dead_brokers_leave(history: &History) -> Finding {
         finding.exercised += usize::from(has_left && !has_successor);
         let summary = format!("the dead broker {} stayed in the routes", dead.address);
         judge(&mut finding, &calm, &shown, &summary, format!("{:.4} s: {dead} dies", seconds(death.at)));
+    }
+    finding
+}
+
+/// Checks that a frozen broker leaves the routes long before its own timeout.
+pub(super) fn frozen_brokers_leave(history: &History) -> Finding {
+    let mut finding = Finding::default();
+    let calm = Disturbances::of(history);
+    for freeze in &history.freezes {
+        // The evidence is lost with the broker's connections, which a node closes when it stops or is not ready.
+        let is_known = |at: &Micros| {
+            let mut impacts = history.slots().flat_map(|node| history.impacts(node, freeze.started, *at));
+            impacts.all(|impact| !matches!(impact.effect, Effect::Down | Effect::CutOff))
+        };
+        let shown: Vec<_> = freeze.shown.iter().copied().take_while(is_known).collect();
+        finding.exercised += usize::from(freeze.left);
+        let summary = format!("the frozen broker {} stayed in the routes", freeze.address);
+        judge(&mut finding, &calm, &shown, &summary, format!("{:.4} s: it freezes", seconds(freeze.at)));
     }
     finding
 }

@@ -3,6 +3,7 @@
 mod allowance;
 mod brokers;
 mod controlled;
+mod freezes;
 mod kv;
 mod session;
 
@@ -16,6 +17,7 @@ use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::request;
 use brokers::Brokers;
 use controlled::ControlledGroups;
+use freezes::Freezes;
 use futures_util::future::{OptionFuture, join, join_all};
 use kv::Keys;
 use rand::SeedableRng;
@@ -39,6 +41,8 @@ pub(super) struct Workload {
     brokers: Brokers,
     /// Present if the cluster acts as a controller.
     controlled: Option<ControlledGroups>,
+    /// Absent for an attached cluster, which may be unable to reach this host.
+    freezes: Option<Freezes>,
     clients: JoinSet<()>,
 }
 
@@ -69,7 +73,8 @@ impl Workload {
         }
         let controlled = has_controller.then(|| ControlledGroups::start(context.clone(), random));
         let controlled = OptionFuture::from(controlled).await.transpose()?;
-        Ok(Self { context, keys, brokers, controlled, clients })
+        let freezes = (!is_attached).then(|| Freezes::start(context.clone()));
+        Ok(Self { context, keys, brokers, controlled, freezes, clients })
     }
 
     /// Kills, restarts and changes brokers until `stop` is cancelled.
@@ -88,11 +93,12 @@ impl Workload {
         self.clients.shutdown().await;
         self.context.recorder.record(&Record::Healed(self.context.recorder.now()));
         let model = self.brokers.model();
+        let frozen = OptionFuture::from(self.freezes.take().map(Freezes::settle));
         let settled = async {
             join_all(self.sessions().map(|session| self.settle_at(session, &model))).await;
             OptionFuture::from(self.controlled.as_mut().map(ControlledGroups::settle)).await;
         };
-        if timeout(CONVERGENCE_WAIT, settled).await.is_err() {
+        if timeout(CONVERGENCE_WAIT, join(settled, frozen)).await.is_err() {
             let wait = CONVERGENCE_WAIT.as_secs();
             self.context
                 .recorder
@@ -120,6 +126,7 @@ impl Workload {
         self.clients.shutdown().await;
         self.brokers.silence().await;
         self.controlled = None;
+        self.freezes = None;
     }
 
     /// Stops, and removes the run's brokers, topics and keys from every node, since Java nameservers share

@@ -17,7 +17,7 @@ use storage::command::DataVersion;
 use tokio::time::Instant;
 
 /// The same timeout as in Java's brokers and clients.
-const TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
 pub(in crate::cli::chaos) const BROKER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// All runs share it, because RocketMQ has no request that removes a namespace.

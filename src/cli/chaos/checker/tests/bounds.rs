@@ -1,6 +1,7 @@
 //! The rules that bound an outage, and those about what a read must not return.
 
 use super::*;
+use crate::cli::chaos::history::{Freeze, SECOND};
 
 /// The numbers of violations and of doubts.
 fn counts(finding: &Finding) -> (usize, usize) {
@@ -46,6 +47,23 @@ fn dead_broker_must_leave_once_the_cluster_is_calm() {
     assert_eq!([25, 40].map(|stays| counts(&check(stays, &[]))), [(0, 1), (1, 0)]);
     assert_holds(&check(30, &[fault(1, Effect::Paused, 2_000, 15_000)]));
     assert_eq!(check(2, &[event(2_500, &broker("successor", 1, 3), true)]).exercised, 0);
+}
+
+#[test]
+fn frozen_broker_must_leave_unless_its_connections_were_lost() {
+    let check = |stays: u64, more: &[Record]| {
+        let shown = (1..=stays).map(|second| second * SECOND).collect();
+        let freeze =
+            Record::Freeze(Freeze { address: "a".into(), started: 0, at: SECOND, shown, left: true });
+        progress::frozen_brokers_leave(&calm(50, |_| vec![], &[&[freeze], more].concat()))
+    };
+    assert_holds(&check(11, &[]));
+    assert_eq!([25, 40].map(|stays| counts(&check(stays, &[]))), [(0, 1), (1, 0)]);
+    let after = |effect, start| check(40, &[fault(1, effect, start, start + 100)]).violated;
+    assert_eq!(
+        [after(Effect::Down, 500), after(Effect::Paused, 500), after(Effect::Down, 38_000)],
+        [0, 1, 1]
+    );
 }
 
 #[test]

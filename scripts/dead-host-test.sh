@@ -148,8 +148,6 @@ metrics() {
   exec 3>&-
 }
 
-now_ms() { echo $((${EPOCHREALTIME/[.,]/} / 1000)); }
-
 # --- the test
 
 if [ "$off" = yes ]; then

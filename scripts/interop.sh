@@ -3,7 +3,7 @@
 # slave acts for a master that is killed; the leader is killed while messages flow, and hangs; two of three nodes die;
 # all nodes are restarted; a broker of 4.9.7 comes and goes.
 #   scripts/interop.sh [--release 5.5.0|5.3.3] [--header json|rocketmq] [--nameserver ours|java] [--keep]
-#                      [--acting-master | --address-server | --secure | --operations]
+#                      [--acting-master | --address-server | --secure | --operations | --frozen ROUNDS]
 # --release     which RocketMQ is started
 # --header      the header serialization that brokers and Java clients use
 # --nameserver  java: three of Java's own nameservers, to see that the checks are right
@@ -11,6 +11,7 @@
 # --address-server  instead: a broker and clients that know only /rocketmq/nsaddr, while a node is replaced
 # --secure      instead: Java with TLS and Go without, all signing, while the certificate is replaced; forged requests
 # --operations  instead: a drain under a running producer, and address views for a client behind forwarded ports; needs root
+# --frozen      instead: a master freezes under a producer; prints how long it stays routed and sends fail
 # --keep        leave the working folder, with all logs
 # Needs JDK 17, Maven and Go (scripts/install-build-deps.sh interop). BIN names the server's binary (default: the
 # release build). The last line is 'N passed, N failed'; the exit code is 1 if any failed.
@@ -22,6 +23,7 @@ header=json
 nameserver=ours
 keep=no
 parts=all
+rounds=1
 arguments=("$@")
 while [ $# -gt 0 ]; do
   case "$1" in
@@ -33,12 +35,14 @@ while [ $# -gt 0 ]; do
     --address-server) parts="address server" ;;
     --secure) parts=secure ;;
     --operations) parts=operations ;;
+    --frozen) parts=frozen rounds=${2:?}; shift ;;
     --keep) keep=yes ;;
     *) die "unknown argument $1; see --help" ;;
   esac
   shift
 done
 [[ "$nameserver" =~ ^(ours|java)$ ]] || die "--nameserver is ours or java"
+[[ "$rounds" =~ ^[1-9][0-9]*$ ]] || die "--frozen takes a number of rounds"
 [[ "$header" =~ ^(json|rocketmq)$ ]] || die "--header is json or rocketmq"
 
 . "$repository/scripts/lib/interop-processes.sh"
@@ -51,6 +55,7 @@ done
 . "$repository/scripts/lib/interop-operations.sh"
 . "$repository/scripts/lib/interop-drain.sh"
 . "$repository/scripts/lib/interop-views.sh"
+. "$repository/scripts/lib/interop-frozen.sh"
 
 if [ "$parts" = operations ]; then
   check_operations "${arguments[@]}"
@@ -70,6 +75,11 @@ if [ "$parts" = "address server" ]; then
   exit
 fi
 start_client
+if [ "$parts" = frozen ]; then
+  check_frozen
+  summary
+  exit
+fi
 if [ "$parts" = all ]; then
   start_brokers
   check_clients

@@ -111,6 +111,8 @@ gone() {
 
 # --- conditions
 
+now_ms() { echo $((${EPOCHREALTIME/[.,]/} / 1000)); }
+
 # wait_until SECONDS COMMAND...: true as soon as the command is.
 wait_until() {
   local deadline=$((${EPOCHREALTIME/[.,]/} / 1000 + $1 * 1000))

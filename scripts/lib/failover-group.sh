@@ -147,8 +147,6 @@ audit() {
 
 # --- failover
 
-now_ms() { echo $((${EPOCHREALTIME/[.,]/} / 1000)); }
-
 # await_successor OLD SINCE_MS [NODE...]: follows a failover at these nodes, and describes it in $timings. The steps are
 # polled in turn, so the times are upper bounds.
 await_successor() {

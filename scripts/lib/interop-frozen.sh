@@ -28,9 +28,12 @@ check_frozen() {
   local name round frozen left limit=150
   binary
   for name in broker-a broker-b; do start_broker "$name" 0 "$addresses" registerNameServerPeriod=30000; done
-  for name in broker-a broker-b; do await_broker "$name-0"; done
-  check 'two masters have a topic' soon admin success updateTopic -t frozen -c InteropCluster -r 4 -w 4
-  check '  and every node routes it' eventually 40 routed_by 3
+  for name in broker-a broker-b; do
+    await_broker "$name-0"
+    check "$name has a topic" soon admin success updateTopic -t frozen -b "$(broker_address "$name-0")" -r 4 -w 4
+  done
+  check '  every node routes it to broker-b' eventually 70 each_node broker-b topicRoute -t frozen
+  check '  and to broker-a' eventually 70 routed_by 3
   spawn frozen run_java frozen interop.Pulse "$addresses" frozen sync
   if [ "$nameserver" = ours ]; then
     limit=30

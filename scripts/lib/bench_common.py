@@ -111,7 +111,7 @@ def register(addresses: Sequence[str], broker: int, table: TopicTable, **more: s
         "clusterName": "bench",
         "brokerName": f"bench-{broker}",
         "brokerId": "0",
-        "brokerAddr": f"127.0.0.1:{50000 + broker}",
+        "brokerAddr": f"127.0.0.2:{50000 + broker}",
         "haServerAddr": "127.0.0.1:10912",
         "heartbeatTimeoutMillis": "3600000",
         "compressed": "false",

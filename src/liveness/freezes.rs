@@ -95,7 +95,7 @@ impl Freezes {
         // Otherwise a registration could make this node call a third host.
         let address = socket_address(&broker.address).filter(|address| address.ip() == peer)?;
         let target = ProbeTarget { session, address, broker: broker.clone() };
-        if self.watches.contains_key(&target) || !self.is_faster_than_expiry(broker, table) {
+        if self.watches.contains_key(&target) || !self.needs_probes(broker, table) {
             return None;
         }
         if self.watches.len() >= self.options.targets_max {
@@ -112,8 +112,12 @@ impl Freezes {
         Some(target)
     }
 
-    fn is_faster_than_expiry(&self, broker: &BrokerKey, table: &RouteInfo) -> bool {
-        table.live(broker).is_some_and(|live| Duration::from_millis(live.timeout_ms) > self.options.timeout)
+    /// The controller judges its own brokers: a master must not leave the routes before it can be replaced.
+    fn needs_probes(&self, broker: &BrokerKey, table: &RouteInfo) -> bool {
+        table.live(broker).is_some_and(|live| {
+            Duration::from_millis(live.timeout_ms) > self.options.timeout
+                && table.controlled_group(&live.broker).is_absent()
+        })
     }
 
     /// Starts a probe. Returns `false`, and forgets the target, if it needs no more.
@@ -125,7 +129,7 @@ impl Freezes {
         table: &RouteInfo,
     ) -> bool {
         if is_open
-            && self.is_faster_than_expiry(&target.broker, table)
+            && self.needs_probes(&target.broker, table)
             && let Some(watch) = self.watches.get_mut(target)
         {
             watch.probe = Some(Unanswered {

@@ -48,7 +48,8 @@ pub(super) fn delete(key: u16) -> Frame {
 }
 
 fn header(broker: u16) -> BrokerHeader {
-    let address = format!("127.0.0.1:{}", 50_000 + u32::from(broker));
+    // No connection comes from this address, so nodes do not probe these made-up ports.
+    let address = format!("127.0.0.2:{}", 50_000 + u32::from(broker));
     BrokerHeader { cluster: NAME.to_owned(), name: format!("bench-{broker}"), address, id: 0 }
 }
 

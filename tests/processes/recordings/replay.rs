@@ -372,7 +372,8 @@ impl Listener {
                 readers.spawn(async move {
                     let mut connection = Connection { stream, buffer: Vec::new() };
                     while let Ok(received) = connection.receive(Duration::from_secs(60)).await {
-                        if let Some(frame) = received {
+                        // Java sends no probes.
+                        if let Some(frame) = received.filter(|frame| frame.code != 46) {
                             let _ = sender.send(frame);
                         }
                     }

@@ -151,7 +151,7 @@ async fn unchanged_registration_does_not_undo_the_next_on_its_connection() {
         connection.send(&at("a:1", id).register()).await;
     }
     let counted = &nodes[follower].running.service.registrations;
-    nodes::until("the second is proposed", async || counted.differences.get() == 2).await;
+    nodes::until("the second is proposed", async || counted.differences.get() >= 2).await;
     nodes[follower].hang_disk(false);
     for _ in 0..2 {
         connection.next().await.unwrap();

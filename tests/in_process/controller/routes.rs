@@ -53,7 +53,8 @@ async fn late_registrations_do_not_undo_an_election() {
         sender.done(registration).await;
         assert_eq!(route(&nodes[0]).await, routed([(0, &winner)]));
         // On a new connection, nothing but the election shows that the registration is outdated.
-        sender.reconnect().await;
+        // The old one stays open until then, because its close would remove the sender.
+        let _old = sender.reconnect().await;
         sender.done(registration).await;
         assert_eq!(route(&nodes[0]).await, routed([(0, &winner)]));
     }

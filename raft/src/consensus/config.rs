@@ -10,8 +10,6 @@ use std::sync::Arc;
 const BACKOFF: &str = "50ms 100ms 200ms ...500ms";
 /// Only a backstop: the network layer enforces its own timeout on a transfer's progress.
 const SNAPSHOT_TIMEOUT_MS: u64 = 3_600_000;
-/// How long a follower considers itself current after a message from its leader.
-const SILENCE_MIN_MS: u64 = 1_000;
 
 /// Validates the options and returns openraft's configuration.
 pub(crate) fn check(options: &Options) -> Result<Arc<Config>, OpenError> {
@@ -30,15 +28,14 @@ pub(crate) fn check(options: &Options) -> Result<Arc<Config>, OpenError> {
         election_timeout_max: timing.election_max_ms,
         max_payload_entries: APPEND_ENTRIES_MAX,
         install_snapshot_timeout: SNAPSHOT_TIMEOUT_MS,
-        backoff: BACKOFF.into(),
+        backoff: Some(BACKOFF.into()),
         // Snapshots and purges are triggered by the snapshot driver only.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         // A node that rejoins after a partition must not bump the term.
         enable_pre_vote: Some(true),
-        // A leader that receives no replies must stop its heartbeats, or they would suppress elections. The
-        // pause must be long enough for followers to lose contact and stop considering themselves current.
-        quorum_loss_probe_interval: Some((2 * timing.election_max_ms).max(SILENCE_MIN_MS)),
+        // See `quorum_loss`.
+        quorum_loss_probe_interval: None,
         // A restarted leader has no lease, and has not applied its log yet.
         enable_leader_restore: Some(false),
         allow_log_reversion: Some(false),

@@ -1,13 +1,14 @@
 //! Converts log entries and Raft messages to and from openraft's types.
 
 use super::membership_codec;
-use super::types::{Batch, RaftEntry, Types, log_id, raft_log_id, raft_vote, vote};
+use super::types::{Batch, RaftEntry, RaftVote, Types, log_id, raft_log_id, raft_vote, vote};
 use crate::peer::message::{Append, Appended, Reply, Request, VoteRequest};
 use openraft::EntryPayload;
 use openraft::raft::{
-    self, AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteResponse,
+    self, AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteResponse,
 };
 use std::io;
+use storage::LogId;
 use storage::log::{Entry, Payload};
 
 /// Converts an entry from openraft's type.
@@ -52,26 +53,29 @@ pub(crate) fn raft_append(append: Append) -> io::Result<AppendEntriesRequest<Typ
     })
 }
 
-impl From<AppendEntriesResponse<Types>> for Appended {
-    fn from(response: AppendEntriesResponse<Types>) -> Self {
-        match response {
-            AppendEntriesResponse::Success => Self::Success,
-            AppendEntriesResponse::PartialSuccess(upto) => Self::Partial(upto.as_ref().map(log_id)),
-            AppendEntriesResponse::Conflict => Self::Conflict,
-            AppendEntriesResponse::HigherVote(higher) => Self::HigherVote(vote(&higher)),
+/// openraft appends a request whole or not at all. The peer message has no room for its hint about a conflict.
+impl From<AppendResult<Types>> for Appended {
+    fn from(result: AppendResult<Types>) -> Self {
+        match result {
+            Ok(_) => Self::Success,
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(higher)) => Self::HigherVote(vote(&higher)),
         }
     }
 }
 
-impl From<Appended> for AppendEntriesResponse<Types> {
-    fn from(appended: Appended) -> Self {
-        match appended {
-            Appended::Success => Self::Success,
-            Appended::Partial(upto) => Self::PartialSuccess(upto.map(raft_log_id)),
-            Appended::Conflict => Self::Conflict,
-            Appended::HigherVote(higher) => Self::HigherVote(raft_vote(higher)),
-        }
-    }
+/// Converts the reply to the entries after `previous` and up to `last`. Returns `None` if it cannot be one.
+pub(crate) fn append_result(
+    appended: Appended,
+    previous: Option<LogId>,
+    last: Option<LogId>,
+) -> Option<AppendResult<Types>> {
+    Some(match appended {
+        Appended::Success => Ok(last.or(previous).map(raft_log_id)),
+        Appended::Partial(upto) => Ok(upto.map(raft_log_id)),
+        Appended::Conflict => Err(AppendError::Conflict { log_id: raft_log_id(previous?), hint: None }),
+        Appended::HigherVote(higher) => Err(AppendError::HigherVote(raft_vote(higher))),
+    })
 }
 
 impl From<raft::VoteRequest<Types>> for VoteRequest {
@@ -79,17 +83,17 @@ impl From<raft::VoteRequest<Types>> for VoteRequest {
         Self {
             vote: vote(&request.vote),
             last: request.last_log_id.as_ref().map(log_id),
-            transfer: request.leadership_transfer,
+            transfer: request.leadership_transfer_from.is_some(),
         }
     }
 }
 
-impl From<VoteRequest> for raft::VoteRequest<Types> {
-    fn from(request: VoteRequest) -> Self {
-        Self {
-            leadership_transfer: request.transfer,
-            ..Self::new(raft_vote(request.vote), request.last.map(raft_log_id))
-        }
+/// In a transfer, openraft ignores its lease only if the request names the leader that it follows. The peer message
+/// names none, so the receiver's `own` vote stands in.
+pub(crate) fn raft_vote_request(request: VoteRequest, own: RaftVote) -> raft::VoteRequest<Types> {
+    raft::VoteRequest {
+        leadership_transfer_from: request.transfer.then_some(own),
+        ..raft::VoteRequest::new(raft_vote(request.vote), request.last.map(raft_log_id))
     }
 }
 

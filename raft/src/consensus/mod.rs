@@ -5,7 +5,8 @@
 //! - [`log_store`]: openraft's log storage over `storage`'s log.
 //! - [`state_machine`]: openraft's state machine over the tables; [`applied_state`] publishes the result.
 //! - [`snapshot`]: builds and loads snapshots.
-//! - [`network`]: openraft's network over the peer channels; [`pipeline`] pipelines its appends.
+//! - [`network`]: openraft's network over the peer channels; [`pipeline`] pipelines its appends, and
+//!   [`quorum_loss`] pauses its heartbeats.
 
 pub(crate) mod applied_state;
 pub(crate) mod config;
@@ -14,6 +15,7 @@ pub(crate) mod log_store;
 pub(crate) mod membership_codec;
 pub(crate) mod network;
 mod pipeline;
+pub(crate) mod quorum_loss;
 pub(crate) mod raft;
 pub(crate) mod runtime;
 pub(crate) mod snapshot;

@@ -2,6 +2,7 @@
 
 use super::conversions;
 use super::pipeline::{Acknowledgement, pipelined};
+use super::quorum_loss::QuorumLoss;
 use super::snapshot::SnapshotData;
 use super::types::{RaftVote, Types, log_id, raft_log_id, raft_vote, vote};
 use crate::local::{Contact, LocalNode, VOTE_TIMEOUT};
@@ -17,8 +18,8 @@ use futures_util::stream::{BoxStream, Stream, StreamExt};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use std::future::Future;
 use std::io;
@@ -43,6 +44,7 @@ pub(crate) struct Network {
     pub(crate) snapshots: Arc<dyn Snapshots>,
     /// Notified when a stored snapshot is unreadable, so that a new one is taken.
     pub(crate) snapshot_due: Arc<Notify>,
+    pub(crate) quorum_loss: Arc<QuorumLoss>,
 }
 
 impl Network {
@@ -53,6 +55,8 @@ impl Network {
             append_channel,
             snapshots: Arc::clone(&self.snapshots),
             snapshot_due: Arc::clone(&self.snapshot_due),
+            quorum_loss: Arc::clone(&self.quorum_loss),
+            created: Instant::now(),
         }
     }
 }
@@ -81,6 +85,9 @@ pub(crate) struct PeerClient {
     append_channel: ChannelKind,
     snapshots: Arc<dyn Snapshots>,
     snapshot_due: Arc<Notify>,
+    quorum_loss: Arc<QuorumLoss>,
+    /// Each term has its own clients.
+    created: Instant,
 }
 
 impl PeerClient {
@@ -111,14 +118,21 @@ impl PeerClient {
         &self,
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RpcError> {
+    ) -> Result<AppendResult<Types>, RpcError> {
         let leader = vote(&request.vote);
         // Reads and retries renew the lease too, so switching openraft's heartbeats off would not be enough.
         if leader.term == self.local.silent_term.load(Ordering::Relaxed) {
             return Err(unreachable("this leader is giving way".into()));
         }
+        let lease = Duration::from_millis(self.local.options.timing.election_max_ms);
+        if self.append_channel == ChannelKind::Control
+            && self.quorum_loss.pauses(leader.term, self.created, lease)
+        {
+            return Err(unreachable("this leader has lost its quorum".into()));
+        }
         let last = request.entries.last().map(|entry| log_id(&entry.log_id));
         let append = conversions::append(request).map_err(|e| unreachable(e.to_string()))?;
+        let previous = append.previous;
         let request = Request::Append(append);
         let sent = Instant::now();
         let ProcessReply { reply, process } = match self.append_channel {
@@ -138,10 +152,10 @@ impl PeerClient {
                 // Entries are durable once acknowledged. A heartbeat reply makes no such promise.
                 if let (Appended::Success, Some(last)) = (&appended, last) {
                     self.local.incarnations.note_acknowledged(self.peer.id, process, leader, last);
-                    let timeout = Duration::from_millis(self.local.options.timing.election_max_ms);
-                    self.peer.pace.note_append(sent, timeout);
+                    self.peer.pace.note_append(sent, lease);
                 }
-                Ok(appended.into())
+                conversions::append_result(appended, previous, last)
+                    .ok_or_else(|| unreachable("a conflict at the start of the log".into()))
             }
             other => Err(unexpected(other)),
         }
@@ -224,7 +238,7 @@ impl RaftNetworkV2<Types> for PeerClient {
         &mut self,
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RpcError> {
+    ) -> Result<AppendResult<Types>, RpcError> {
         self.append(request, option).await
     }
 

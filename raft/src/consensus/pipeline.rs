@@ -8,7 +8,7 @@ use super::types::{RaftLogId, Types, command_bytes};
 use futures_util::stream::{self, Fuse, FuturesOrdered};
 use futures_util::{FutureExt, Stream, StreamExt};
 use openraft::errors::RPCError;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use std::collections::VecDeque;
 
 /// The maximum number of unanswered requests: two entries in flight, and a commit index update for each.
@@ -18,13 +18,12 @@ const DEPTH: usize = 4;
 const PIPELINED_BYTES_MAX: usize = 32 << 10;
 
 type Request = AppendEntriesRequest<Types>;
-type Response = Result<AppendEntriesResponse<Types>, RPCError<Types>>;
 /// A follower's response, in the form that openraft expects.
-pub(super) type Acknowledgement = Result<StreamAppendResult<Types>, RPCError<Types>>;
+pub(super) type Acknowledgement = Result<AppendResult<Types>, RPCError<Types>>;
 
 /// Sends the requests and yields their acknowledgements in order, ending after the first that is not a full
 /// success. The futures returned by `send` must write their requests in the order they are first polled.
-pub(super) fn pipelined<F: Future<Output = Response>>(
+pub(super) fn pipelined<F: Future<Output = Acknowledgement>>(
     requests: impl Stream<Item = Request> + Unpin,
     send: impl FnMut(Request) -> F,
 ) -> impl Stream<Item = Acknowledgement> {
@@ -46,23 +45,17 @@ struct Pipeline<R, S, F: Future> {
     requests: Fuse<R>,
     send: S,
     responses: FuturesOrdered<F>,
-    /// One element per pending response.
-    sent: VecDeque<Sent>,
+    /// The entry that each unanswered request ends at.
+    sent: VecDeque<Option<RaftLogId>>,
     /// A large request waiting for the pipeline to drain.
     large: Option<Request>,
-}
-
-/// The log range of a request: the entry before it and its last entry.
-struct Sent {
-    previous: Option<RaftLogId>,
-    last: Option<RaftLogId>,
 }
 
 impl<R, S, F> Pipeline<R, S, F>
 where
     R: Stream<Item = Request> + Unpin,
     S: FnMut(Request) -> F,
-    F: Future<Output = Response>,
+    F: Future<Output = Acknowledgement>,
 {
     /// Returns the next acknowledgement and whether it is a full success.
     async fn next(&mut self) -> Option<(Acknowledgement, bool)> {
@@ -73,10 +66,10 @@ where
             tokio::select! {
                 biased;
                 Some(response) = self.responses.next() => {
-                    let Sent { previous, last } = self.sent.pop_front()?;
-                    let is_success = matches!(response, Ok(AppendEntriesResponse::Success));
-                    if !is_success || self.sent.front().is_none_or(|next| next.last != last) {
-                        return Some((response.map(|done| done.into_stream_result(previous, last)), is_success));
+                    let last = self.sent.pop_front()?;
+                    let is_success = matches!(response, Ok(Ok(upto)) if upto == last);
+                    if !is_success || self.sent.front().is_none_or(|next| *next != last) {
+                        return Some((response, is_success));
                     }
                 }
                 Some(request) = self.requests.next(), if self.sent.len() < DEPTH && self.large.is_none() => {
@@ -100,11 +93,7 @@ where
             tokio::task::yield_now().await;
             request = self.requests.next().now_or_never().flatten().unwrap_or(request);
         }
-        let previous = request.prev_log_id;
-        self.sent.push_back(Sent {
-            previous,
-            last: request.entries.last().map(|entry| entry.log_id).or(previous),
-        });
+        self.sent.push_back(request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id));
         self.responses.push_back((self.send)(request));
     }
 }

@@ -17,7 +17,9 @@ impl openraft::RaftTypeConfig for Types {
     type Term = u64;
     type LeaderId = openraft::impls::leader_id_std::LeaderId<u64, u64>;
     type Vote = openraft::Vote<Self::LeaderId>;
-    type Payload = openraft::EntryPayload<Batch, u64, Contact>;
+    type Membership = Membership;
+    type MembershipEdit = openraft::impls::ChangeMembers<u64, Contact>;
+    type Payload = openraft::EntryPayload<Batch, Membership>;
     type Entry = openraft::Entry<openraft::vote::leader_id_std::CommittedLeaderId<u64>, Self::Payload>;
     type AsyncRuntime = super::runtime::RaftRuntime;
     type Responder<T>

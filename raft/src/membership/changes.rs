@@ -263,7 +263,8 @@ impl MemberChanges {
             Ok(Err(reason)) => return ProposalOutcome::refused(reason),
             Err(_) => return verification_timed_out(id, &address),
         };
-        outcome(timeout_at(deadline, self.raft.add_learner(id, contact, false)).await)
+        // Unboxed, openraft's changes of membership nest deeper than the compiler allows.
+        outcome(timeout_at(deadline, Box::pin(self.raft.add_learner(id, contact, false))).await)
     }
 
     async fn update_address(&self, id: NodeId, address: String, deadline: Instant) -> ProposalOutcome<()> {
@@ -286,7 +287,7 @@ impl MemberChanges {
         // Only the address changes; the data directory stays the same.
         let contact = Contact { address, directory_id: known.directory_id };
         let change = ChangeMembers::SetNodes(BTreeMap::from([(id, contact)]));
-        outcome(timeout_at(deadline, self.raft.change_membership(change, true)).await)
+        outcome(timeout_at(deadline, Box::pin(self.raft.change_membership(change, true))).await)
     }
 
     async fn promote(&self, id: NodeId, deadline: Instant) -> ProposalOutcome<()> {
@@ -306,7 +307,7 @@ impl MemberChanges {
             }
         }
         let change = ChangeMembers::AddVoterIds(BTreeSet::from([id]));
-        outcome(timeout_at(deadline, self.raft.change_membership(change, true)).await)
+        outcome(timeout_at(deadline, Box::pin(self.raft.change_membership(change, true))).await)
     }
 }
 
@@ -317,7 +318,7 @@ fn verification_timed_out(id: NodeId, address: &str) -> ProposalOutcome<()> {
 fn outcome(result: Result<ChangeResult, tokio::time::error::Elapsed>) -> ProposalOutcome<()> {
     match result {
         Ok(Ok(_)) => ProposalOutcome::Done(()),
-        // A change of voters has two entries, and the first may be committed.
+        // The change's entry may have reached the next leader.
         Ok(Err(RaftError::APIError(
             ClientWriteError::ForwardToLeader(_) | ClientWriteError::LogEntryDiscarded(_),
         ))) => ProposalOutcome::Unknown("leadership changed while the request was in flight".into()),

@@ -1,7 +1,7 @@
 //! Completes abandoned joint configurations.
 //!
-//! Changing the voters takes two steps: a joint configuration, then the new one. If the leader dies or times
-//! out in between, nothing else would complete the change, and a majority of both sets would be required
+//! Release 0.1.0 changes the voters in two steps: a joint configuration, then the new one. If its leader dies or
+//! times out in between, nothing else would complete the change, and a majority of both sets would be required
 //! forever.
 
 use crate::api::AlertKey;

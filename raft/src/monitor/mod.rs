@@ -212,7 +212,7 @@ impl Monitor {
 
     /// The term, if this node is its leader and holds a valid lease.
     ///
-    /// A lease is a hint for liveness, never a proof: followers forget it when they restart, and may use
+    /// A lease is a hint for liveness, never a proof: an early election ignores it, and followers may use
     /// different timeouts. Acknowledging a write requires a read index.
     pub(crate) fn lease(&self) -> Option<u64> {
         self.lease_with_age().map(|(term, _)| term)

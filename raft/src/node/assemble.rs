@@ -7,6 +7,7 @@ use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::config;
 use crate::consensus::log_store::LogStore;
 use crate::consensus::network::Network;
+use crate::consensus::quorum_loss::QuorumLoss;
 use crate::consensus::raft::Raft;
 use crate::consensus::runtime::NodeContext;
 use crate::consensus::state_machine::StateMachine;
@@ -77,7 +78,9 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
     let connector = Connector::new(local.clone(), network.clone());
     let peers = Arc::new(Peers::new(Dialer::new(connector.clone())));
     let snapshot_due = Arc::new(Notify::new());
+    let quorum_loss = Arc::new(QuorumLoss::default());
     let raft_network = Network {
+        quorum_loss: quorum_loss.clone(),
         local: local.clone(),
         peers: peers.clone(),
         snapshots: snapshots.clone(),
@@ -97,6 +100,7 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
         .scope(Box::pin(build))
         .await
         .map_err(|e| OpenError::Failed(format!("failed to start Raft: {e}")))?;
+    quorum_loss.follow(raft.metrics());
     let members = member_set(&applied.state().membership);
     local.members.store(Members { effective: members.clone(), committed: members });
     let monitor = Arc::new(Monitor::new(local.clone(), raft.clone(), applied.clone()));

@@ -4,7 +4,7 @@
 use crate::api::{AlertKey, LeaderState, NodeId};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::raft::Raft;
-use crate::consensus::types::member_set;
+use crate::consensus::types::{Types, member_set};
 use crate::health::state_check::StateCheck;
 use crate::health::truncated_tail;
 use crate::local::{LocalNode, Members};
@@ -17,6 +17,7 @@ use futures_util::FutureExt;
 use futures_util::future::{Fuse, FusedFuture};
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::metrics::RaftServerMetrics;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,7 +56,7 @@ impl Observer {
 
     /// Steps on each tick and each relevant change. Returns when openraft's core has exited.
     async fn follow(&self, tracker: &mut Tracker) {
-        // These metrics change rarely, unlike the others. Their sender is dropped with the core.
+        // The sender is dropped with the core.
         let mut server = self.raft.server_metrics();
         let mut applied = self.applied.watch_applied();
         let mut contact = self.monitor.subscribe_contact();
@@ -63,7 +64,8 @@ impl Observer {
         let mut read_index = None;
         let mut tick = Instant::now() + RunningClock::TICK;
         loop {
-            let is_taking_office = self.observe_raft();
+            let seen = without_contact(&server.borrow_watched());
+            let is_taking_office = self.observe_raft(&seen);
             self.step(tracker, read_index.take());
             if let Some(epoch) = tracker.wants_read_index().filter(|_| request.is_terminated()) {
                 request.set(self.request_read_index(epoch).fuse());
@@ -74,7 +76,7 @@ impl Observer {
                     self.local.metrics.tick_lateness.record(tick.elapsed());
                     tick = Instant::now() + RunningClock::TICK;
                 }
-                changed = server.changed() => if changed.is_err() { return },
+                changed = server.wait_until(|now| without_contact(now) != seen) => if changed.is_err() { return },
                 response = &mut request, if !request.is_terminated() => read_index = response,
                 _ = contact.changed() => {}
                 _ = applied.changed(), if is_taking_office || tracker.is_catching_up() => {}
@@ -137,8 +139,7 @@ impl Observer {
 
     /// Publishes openraft's members and leader. Returns whether this node is elected, but has yet to apply an
     /// entry of its term.
-    fn observe_raft(&self) -> bool {
-        let server = self.raft.server_metrics().borrow_watched().clone();
+    fn observe_raft(&self, server: &RaftServerMetrics<Types>) -> bool {
         self.observe_members(Members {
             effective: member_set(&server.membership_config),
             committed: member_set(&server.committed_membership_config),
@@ -193,4 +194,9 @@ impl Observer {
             self.local.members.set_removed(false);
         }
     }
+}
+
+/// The time of contact changes with every append, and the rest rarely.
+fn without_contact(server: &RaftServerMetrics<Types>) -> RaftServerMetrics<Types> {
+    RaftServerMetrics { last_leader_contact: None, ..server.clone() }
 }

@@ -10,10 +10,10 @@ use crate::health::reports;
 use crate::local::LocalNode;
 use crate::membership::succession::Succession;
 use crate::monitor::Monitor;
-use crate::peer::message::{Append, Reply, Request, VoteRequest};
+use crate::peer::message::{Append, Appended, Reply, Request, VoteRequest};
 use crate::snapshots::installer::SnapshotInstaller;
 use openraft::errors::RaftError;
-use openraft::raft::{AppendEntriesResponse, TransferLeaderRequest};
+use openraft::raft::{AppendError, AppendResult, TransferLeaderRequest};
 use std::sync::Arc;
 use storage::disk::SpaceLevel;
 use storage::entry::not_known;
@@ -53,7 +53,10 @@ impl RaftRpc {
     }
 
     async fn vote(&self, request: VoteRequest, is_pre_vote: bool) -> Reply {
-        let request = request.into();
+        let request = match self.raft.with_raft_state(|state| *state.vote_ref()).await {
+            Ok(own) => conversions::raft_vote_request(request, own),
+            Err(e) => return unavailable(e),
+        };
         let result = match is_pre_vote {
             true => self.raft.pre_vote(request).await,
             false => self.raft.vote(request).await,
@@ -108,8 +111,8 @@ impl RaftRpc {
         Reply::Unavailable(reason)
     }
 
-    /// Replies as soon as openraft has accepted the heartbeat. openraft itself replies only once all earlier
-    /// entries are durable, so with a slow disk the leader would consider this node lost, and be replaced.
+    /// Replies as soon as openraft has accepted the heartbeat. Its own reply can queue behind disk work, so with
+    /// a slow disk the leader would consider this node lost, and be replaced.
     async fn heartbeat(&self, mut append: Append) -> Reply {
         let leader = append.vote;
         let appending = self.installer.try_appending();
@@ -130,7 +133,7 @@ impl RaftRpc {
             true = self.has_accepted(leader, previous) => {}
         }
         self.record_contact(leader.term);
-        Reply::Append(AppendEntriesResponse::Success.into())
+        Reply::Append(Appended::Success)
     }
 
     /// Whether openraft, having just received the heartbeat, follows `leader` and has the log up to
@@ -142,10 +145,10 @@ impl RaftRpc {
         matches!(follows, Ok(true)) && log.vote == Some(leader) && previous <= log.last
     }
 
-    fn appended(&self, term: u64, result: Result<AppendEntriesResponse<Types>, RaftError<Types>>) -> Reply {
+    fn appended(&self, term: u64, result: Result<AppendResult<Types>, RaftError<Types>>) -> Reply {
         match result {
             Ok(response) => {
-                if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+                if !matches!(response, Err(AppendError::HigherVote(_))) {
                     self.record_contact(term);
                 }
                 Reply::Append(response.into())

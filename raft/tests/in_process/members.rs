@@ -3,8 +3,9 @@
 use crate::common::{Cluster, eventually, in_secs, put};
 use raft::{Directory, Member, MemberChange, Node, NodeId, Phase, ProposeError};
 use std::time::Duration;
-use storage::ClusterVersion;
 use storage::disk::SpaceLevel;
+use storage::log::{Entry, Log, Payload};
+use storage::{ClusterVersion, LogId, format};
 
 /// Kills a follower and returns its ID. Waits until the leader notices, because a voter that is considered
 /// alive must confirm a new member's address.
@@ -206,30 +207,32 @@ async fn cancelled_transfer_does_not_block_writes() {
     cluster.stop().await;
 }
 
-/// A leader that dies between the two steps of a change leaves a joint configuration behind, and ordinary
-/// entries do not complete it.
+/// A leader of 0.1.0 that dies between the two steps of a change leaves a joint configuration behind, and
+/// ordinary entries do not complete it.
 #[tokio::test(start_paused = true)]
 async fn new_leader_completes_a_joint_configuration() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let old = cluster.leader().await;
-    let rest: Vec<u64> = (1..=3).filter(|id| *id != old).collect();
     let new = cluster.add_non_member();
     let address = cluster.start(new).await;
     let join = MemberChange::AddLearner(Member { id: new, address });
     cluster.node(old).change_members(join, in_secs(10)).await.unwrap();
     eventually("it has recovered", || cluster.node(new).status().phase == Phase::Recovered).await;
-    // The first step reaches the others but cannot commit.
-    let logs: Vec<_> = rest.iter().map(|id| cluster.disks[*id as usize - 1].log.clone()).collect();
-    logs.iter().for_each(|log| log.hang(true));
-    let node = cluster.node(old).clone();
-    let promotion =
-        tokio::spawn(async move { node.change_members(MemberChange::Promote(new), in_secs(20)).await });
-    let votes = |node: &Node| node.status().members.iter().any(|m| m.member.id == new && m.voter);
-    eventually("the first step has arrived", || rest.iter().all(|id| votes(cluster.node(*id)))).await;
-    cluster.kill(old);
-    promotion.abort();
-    logs.iter().for_each(|log| log.hang(false));
-    let leader = cluster.leader_among(&[rest[0], rest[1], new]).await;
+    let status = cluster.node(old).status();
+    eventually("the logs are equal", || (1..=new).all(|id| cluster.node(id).status().last == status.last))
+        .await;
+    cluster.kill_all().await;
+    let nodes: Vec<_> =
+        status.members.iter().map(|m| (m.member.id, &m.member.address, m.directory_id)).collect();
+    let joint =
+        format::encode("membership", &(None::<LogId>, vec![vec![1, 2, 3], vec![1, 2, 3, new]], nodes));
+    let id = status.last.map(|last| LogId { index: last.index + 1, ..last }).unwrap();
+    let entry = Entry { id, payload: Payload::Membership(joint.unwrap().into()) };
+    for id in (1..=new).filter(|id| *id != old) {
+        cluster.disks[id as usize - 1].log.append(vec![entry.clone()], Box::new(Result::unwrap));
+        cluster.start(id).await;
+    }
+    let leader = cluster.leader().await;
     let alert = || cluster.node(leader).status().alerts;
     eventually("the joint configuration is detected", || alert().contains("half done")).await;
     eventually("the joint configuration is completed", || !alert().contains("half done")).await;

@@ -282,19 +282,14 @@ impl World {
         self.await_progress("after the newest directory was restored", limit)
     }
 
-    /// Followers forget their leader's lease when they restart, so they can elect a new leader before it
-    /// expires. The old leader must not acknowledge a write then, even one that is a no-op on its own table.
+    /// Followers that take their leader for dead elect another before its lease expires. The old leader must not
+    /// acknowledge a write then, even one that is a no-op on its own table.
     fn depose_leader_within_its_lease(&mut self, limit: Duration) -> Result<(), String> {
         const KEY: &str = "lease";
         let old = self.leader();
         self.put(old, KEY, "old")?;
-        self.cut_off(old);
-        let now = self.now;
         let others = self.others(old);
-        for node in others.clone() {
-            self.node(node).kill();
-            self.node(node).start(now);
-        }
+        others.clone().for_each(|node| self.network.reject(old, node));
         self.step()?;
         if self.put(others.max().unwrap(), KEY, "new")? && self.put(old, KEY, "old")? {
             return Err(format!("node {old} acknowledged a write without a quorum"));

@@ -1,5 +1,7 @@
 use super::*;
-use crate::consensus::types::{Batch, RaftEntry, RaftVote};
+use crate::consensus::conversions::append_result;
+use crate::consensus::types::{Batch, RaftEntry, RaftVote, log_id};
+use crate::peer::message::Appended;
 use futures_util::stream::BoxStream;
 use openraft::EntryPayload;
 use std::time::Duration;
@@ -8,7 +10,7 @@ use tokio::sync::{mpsc, oneshot};
 /// A pipeline whose two ends, openraft and the follower, are driven by the test.
 struct Harness {
     requests: mpsc::UnboundedSender<Request>,
-    on_the_wire: mpsc::UnboundedReceiver<(Request, oneshot::Sender<Response>)>,
+    on_the_wire: mpsc::UnboundedReceiver<(Request, oneshot::Sender<Acknowledgement>)>,
     acknowledgements: BoxStream<'static, Acknowledgement>,
 }
 
@@ -49,9 +51,12 @@ impl Harness {
         until_idle.map(|acknowledged| Some(acknowledged.ok()?.ok()??.index())).collect().await
     }
 
-    fn answer(&mut self, response: AppendEntriesResponse<Types>) -> Request {
+    fn answer(&mut self, response: Appended) -> Request {
         let (request, answer) = self.on_the_wire.try_recv().unwrap();
-        answer.send(Ok(response)).unwrap();
+        let last = request.entries.last().map(|entry| log_id(&entry.log_id));
+        answer
+            .send(Ok(append_result(response, request.prev_log_id.as_ref().map(log_id), last).unwrap()))
+            .unwrap();
         request
     }
 }
@@ -60,10 +65,10 @@ impl Harness {
 async fn depth_is_bounded_and_first_failure_ends_the_stream() {
     let mut harness = Harness::new(&[(0, 1), (1, 3), (3, 4), (4, 5), (5, 6), (6, 7)]);
     assert_eq!((harness.acknowledged().await, harness.on_the_wire.len()), (vec![], DEPTH));
-    harness.answer(AppendEntriesResponse::Success);
+    harness.answer(Appended::Success);
     assert_eq!((harness.acknowledged().await, harness.on_the_wire.len()), (vec![Some(1)], DEPTH));
-    harness.answer(AppendEntriesResponse::Conflict);
-    harness.answer(AppendEntriesResponse::Success);
+    harness.answer(Appended::Conflict);
+    harness.answer(Appended::Success);
     assert_eq!(harness.acknowledged().await, [None]);
 }
 
@@ -72,7 +77,7 @@ async fn ack_is_withheld_while_an_empty_request_is_pending() {
     let mut harness = Harness::new(&[(0, 1), (1, 1), (1, 2)]);
     assert_eq!((harness.acknowledged().await, harness.on_the_wire.len()), (vec![], 3));
     for expected in [vec![], vec![Some(1)], vec![Some(2)]] {
-        harness.answer(AppendEntriesResponse::Success);
+        harness.answer(Appended::Success);
         assert_eq!(harness.acknowledged().await, expected);
     }
 }
@@ -82,7 +87,7 @@ async fn commit_index_piggybacks_on_the_next_entry_if_any() {
     for (ranges, last) in [(&[(1, 1), (1, 2)][..], 2), (&[(1, 1)], 1)] {
         let mut harness = Harness::new(ranges);
         assert_eq!((harness.acknowledged().await, harness.on_the_wire.len()), (vec![], 1));
-        assert_eq!(harness.answer(AppendEntriesResponse::Success).leader_commit, Some(id(1)));
+        assert_eq!(harness.answer(Appended::Success).leader_commit, Some(id(1)));
         assert_eq!(harness.acknowledged().await, [Some(last)]);
     }
 }
@@ -91,7 +96,7 @@ async fn commit_index_piggybacks_on_the_next_entry_if_any() {
 async fn large_request_waits_for_earlier_ones_and_keeps_order() {
     let mut harness = Harness::new(&[(0, 1), (1, 100), (100, 101)]);
     assert_eq!((harness.acknowledged().await, harness.on_the_wire.len()), (vec![], 1));
-    harness.answer(AppendEntriesResponse::Success);
+    harness.answer(Appended::Success);
     assert_eq!((harness.acknowledged().await, harness.on_the_wire.len()), (vec![Some(1)], 2));
-    assert_eq!(harness.answer(AppendEntriesResponse::Success).entries.len(), 99);
+    assert_eq!(harness.answer(Appended::Success).entries.len(), 99);
 }

@@ -36,7 +36,7 @@ impl MemberChanges {
             false => ChangeMembers::RemoveNodes(ids),
         };
         // Do not retain the node as a learner: replication to it stops.
-        outcome(timeout_at(deadline, self.raft.change_membership(change, false)).await)
+        outcome(timeout_at(deadline, Box::pin(self.raft.change_membership(change, false))).await)
     }
 
     pub(super) async fn replace(

@@ -1,8 +1,4 @@
 //! Pipelines appends to one follower: the next request is sent before the previous one is answered.
-//!
-//! openraft treats the acknowledgement of an entry as acknowledging every request that ends at that entry,
-//! and bases its lease and read barriers on the newest of them. An empty request ends at the same entry as
-//! its predecessor, so the predecessor's acknowledgement is withheld while the empty request is unanswered.
 
 use super::types::{RaftLogId, Types, command_bytes};
 use futures_util::stream::{self, Fuse, FuturesOrdered};
@@ -68,9 +64,7 @@ where
                 Some(response) = self.responses.next() => {
                     let last = self.sent.pop_front()?;
                     let is_success = matches!(response, Ok(Ok(upto)) if upto == last);
-                    if !is_success || self.sent.front().is_none_or(|next| *next != last) {
-                        return Some((response, is_success));
-                    }
+                    return Some((response, is_success));
                 }
                 Some(request) = self.requests.next(), if self.sent.len() < DEPTH && self.large.is_none() => {
                     self.push(request).await;

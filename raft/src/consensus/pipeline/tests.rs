@@ -73,10 +73,10 @@ async fn depth_is_bounded_and_first_failure_ends_the_stream() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn ack_is_withheld_while_an_empty_request_is_pending() {
+async fn each_request_is_acknowledged_by_its_own_response() {
     let mut harness = Harness::new(&[(0, 1), (1, 1), (1, 2)]);
     assert_eq!((harness.acknowledged().await, harness.on_the_wire.len()), (vec![], 3));
-    for expected in [vec![], vec![Some(1)], vec![Some(2)]] {
+    for expected in [[Some(1)], [Some(1)], [Some(2)]] {
         harness.answer(Appended::Success);
         assert_eq!(harness.acknowledged().await, expected);
     }

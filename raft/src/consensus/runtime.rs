@@ -1,6 +1,5 @@
 //! openraft's async runtime: tokio's tasks and timers, with the node's randomness and supervisor.
 
-use crate::local::VOTE_TIMEOUT;
 use crate::util::{Supervisor, blocking};
 use futures_util::FutureExt;
 use openraft_rt::{AsyncRuntime, OptionalSend};
@@ -79,10 +78,7 @@ impl AsyncRuntime for RaftRuntime {
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
-        // openraft uses this for its RPCs and limits a vote to the minimum election timeout, which a slow
-        // disk always exceeds. The network layer sets its own deadline on each RPC, so this is only a
-        // backstop.
-        TokioRuntime::timeout(duration.max(VOTE_TIMEOUT), future)
+        TokioRuntime::timeout(duration, future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(

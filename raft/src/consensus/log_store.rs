@@ -79,11 +79,7 @@ impl RaftLogReader<Types> for LogStore {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
-        match self.read(start..end, APPEND_BYTES_MAX).await {
-            // A purge does not wait for a closed replication stream, and an error here would stop the node.
-            Err(_) if self.log.state().purged.is_some_and(|purged| start <= purged.index) => Ok(Vec::new()),
-            read => read,
-        }
+        self.read(start..end, APPEND_BYTES_MAX).await
     }
 
     async fn entries_stream<R>(&mut self, range: R) -> impl Stream<Item = io::Result<RaftEntry>> + Send

@@ -171,8 +171,8 @@ async fn replication_reads_no_entries_from_a_purged_range() {
         let entries = (0..5).map(|index| RaftEntry { log_id: id(index), payload: EntryPayload::Blank });
         store.append(entries, IOFlushed::noop()).await.unwrap();
         store.purge(id(2)).await.unwrap();
-        for (start, end, count) in [(0, 2, 0), (2, 5, 0), (3, 5, 2)] {
-            assert_eq!(store.limited_get_log_entries(start, end).await.unwrap().len(), count);
+        for (start, end, count) in [(0, 2, None), (2, 5, None), (3, 5, Some(2))] {
+            assert_eq!(store.limited_get_log_entries(start, end).await.ok().map(|read| read.len()), count);
         }
     }
     check(InMemory.build().await.unwrap().1.store).await;

@@ -46,7 +46,6 @@ use crate::rpc_handlers::messages::MessageHandlers;
 use crate::rpc_handlers::raft::RaftRpc;
 use crate::rpc_handlers::snapshot::SnapshotRpc;
 use crate::snapshots::driver::SnapshotDriver;
-use crate::snapshots::installer::SnapshotInstaller;
 use crate::snapshots::stoppable::StoppableSnapshots;
 use std::sync::Arc;
 use storage::format;
@@ -225,17 +224,15 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
 
     // Requests from peers.
     let messages = MessageHandlers::new(messages);
-    let installer = Arc::new(SnapshotInstaller::new(local.clone(), raft.clone(), applied.clone()));
     let rpc = Arc::new(PeerRpc {
         raft: Arc::new(RaftRpc {
             local: local.clone(),
             raft: raft.clone(),
             applied: applied.clone(),
             monitor: monitor.clone(),
-            installer: installer.clone(),
             succession: succession.clone(),
         }),
-        snapshots: SnapshotRpc { local: local.clone(), snapshots, installer },
+        snapshots: SnapshotRpc { local: local.clone(), snapshots, raft: raft.clone() },
         calls: CallRpc {
             local: local.clone(),
             proposer: proposer.clone(),

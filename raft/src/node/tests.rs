@@ -1,7 +1,4 @@
 //! Tests for a follower's components, without any other nodes.
-//!
-//! If a snapshot is installed while log writes are in flight, a purge can overtake the apply and openraft's
-//! core panics. The installer avoids this openraft bug by waiting until the log is idle.
 
 use super::assemble::{self, Assembled};
 use super::observer::Observer;
@@ -17,6 +14,7 @@ use crate::local::{Contact, Members};
 use crate::peer::message::{Reply, Request};
 use crate::peer::{BoxedStream, NetworkFuture, PeerNetwork};
 use crate::rpc_handlers::raft::RaftRpc;
+use crate::rpc_handlers::snapshot::install;
 use crate::snapshots::receiving::Receiving;
 use bytes::Bytes;
 use openraft::EntryPayload;
@@ -177,25 +175,21 @@ async fn follower_with_busy_log() -> Follower {
     follower
 }
 
+/// The snapshot replaces entries that are committed while it waits. Applying them then would read a purged range.
 #[tokio::test(start_paused = true)]
-async fn snapshot_install_waits_for_an_idle_log() {
+async fn snapshot_is_installed_over_a_busy_log() {
     let Follower { node, log, rpc, .. } = follower_with_busy_log().await;
     let (meta, staged) = received(&node.inner.status.snapshots);
-    let installer = Arc::clone(&rpc.installer);
-    let install = tokio::spawn(async move { installer.install(LEADER, meta, staged).await });
+    let raft = rpc.raft.clone();
+    let install = tokio::spawn(async move { install(&raft, LEADER, &meta, staged).await });
     sleep(50 * PAUSE).await;
-    assert!(!install.is_finished());
-    // Heartbeats still succeed, but their commit index is not applied.
     let heartbeat = rpc.handle(append(20..20, Some(19)));
     let reply = timeout(Duration::from_secs(2), heartbeat).await.expect("the heartbeat must not block");
     assert!(matches!(reply, Reply::Append(_)), "{reply:?}");
     assert!(node.status().since_leader_contact.unwrap() < Duration::from_secs(1));
     sleep(20 * PAUSE).await;
-    assert!(!install.is_finished());
-    assert_eq!(node.inner.applied.applied().unwrap().index, 4);
     log.hang(false);
-    let vote = timeout(Duration::from_secs(5), install).await.unwrap().unwrap().unwrap();
-    assert_eq!(vote, raft_vote(LEADER));
+    assert_eq!(timeout(Duration::from_secs(5), install).await.unwrap().unwrap().unwrap(), LEADER);
     assert_eq!(node.inner.applied.applied().unwrap().index, 30);
     assert!(matches!(rpc.handle(append(31..40, Some(39))).await, Reply::Append(_)));
     node.wait_applied(39, Instant::now() + Duration::from_secs(5)).await.unwrap();

@@ -11,7 +11,6 @@ use crate::local::LocalNode;
 use crate::membership::succession::Succession;
 use crate::monitor::Monitor;
 use crate::peer::message::{Append, Appended, Reply, Request, VoteRequest};
-use crate::snapshots::installer::SnapshotInstaller;
 use openraft::errors::RaftError;
 use openraft::raft::{AppendError, AppendResult, TransferLeaderRequest};
 use std::sync::Arc;
@@ -25,7 +24,6 @@ pub(crate) struct RaftRpc {
     pub(crate) applied: Arc<AppliedStatePublisher>,
     pub(crate) monitor: Arc<Monitor>,
     pub(crate) succession: Arc<Succession>,
-    pub(crate) installer: Arc<SnapshotInstaller>,
 }
 
 impl RaftRpc {
@@ -97,7 +95,6 @@ impl RaftRpc {
             Ok(request) => request,
             Err(e) => return unavailable(e),
         };
-        let _appending = self.installer.appending().await;
         self.appended(term, self.raft.append_entries(request).await)
     }
 
@@ -113,13 +110,8 @@ impl RaftRpc {
 
     /// Replies as soon as openraft has accepted the heartbeat. Its own reply can queue behind disk work, so with
     /// a slow disk the leader would consider this node lost, and be replaced.
-    async fn heartbeat(&self, mut append: Append) -> Reply {
+    async fn heartbeat(&self, append: Append) -> Reply {
         let leader = append.vote;
-        let appending = self.installer.try_appending();
-        if appending.is_none() {
-            // Nothing may be applied during a snapshot install, but the heartbeat still counts as contact.
-            (append.previous, append.committed) = (None, None);
-        }
         let previous = append.previous;
         let request = match conversions::raft_append(append) {
             Ok(request) => request,

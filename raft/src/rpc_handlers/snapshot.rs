@@ -2,11 +2,12 @@
 
 use super::{unavailable, wrong_channel};
 use crate::api::AlertKey;
+use crate::consensus::raft::Raft;
+use crate::consensus::snapshot::{self, SnapshotData, Staged};
 use crate::consensus::types::{raft_vote, vote};
 use crate::local::LocalNode;
 use crate::peer::message::{Reply, Request};
 use crate::peer::node_info::NodeInfo;
-use crate::snapshots::installer::SnapshotInstaller;
 use crate::snapshots::receiving::Receiving;
 use crate::util::blocking;
 use std::io;
@@ -14,14 +15,14 @@ use std::sync::Arc;
 use storage::Vote;
 use storage::disk::SpaceLevel;
 use storage::route_info::LoadError;
-use storage::snapshots::Snapshots;
+use storage::snapshots::{SnapshotMeta, Snapshots};
 use tokio::sync::Mutex;
 
 /// Handles the requests of a snapshot transfer.
 pub(crate) struct SnapshotRpc {
     pub(crate) local: Arc<LocalNode>,
     pub(crate) snapshots: Arc<dyn Snapshots>,
-    pub(crate) installer: Arc<SnapshotInstaller>,
+    pub(crate) raft: Raft,
 }
 
 /// The snapshot being received on one connection.
@@ -93,12 +94,24 @@ impl SnapshotRpc {
                 let Incoming { leader, receiving } = incoming.take().ok_or_else(not_begun)?;
                 let (meta, staged) = blocking(move || receiving.finish(chunks)).await?;
                 tracing::info!("received snapshot {} from node {}", meta.last, from.node_id);
-                let own_vote = self.installer.install(leader, meta, staged).await?;
-                Ok(Reply::Snapshot { vote: vote(&own_vote) })
+                Ok(Reply::Snapshot { vote: install(&self.raft, leader, &meta, staged).await? })
             }
             _ => Ok(wrong_channel()),
         }
     }
+}
+
+/// Hands a received snapshot to openraft. Returns this node's vote once the snapshot is installed or refused.
+pub(crate) async fn install(
+    raft: &Raft,
+    leader: Vote,
+    meta: &SnapshotMeta,
+    staged: Staged,
+) -> io::Result<Vote> {
+    let data = SnapshotData::Staged(Box::new(staged));
+    let snapshot = openraft::Snapshot { meta: snapshot::raft_meta(meta)?, snapshot: data };
+    let response = raft.install_full_snapshot(raft_vote(leader), snapshot).await.map_err(io::Error::other)?;
+    Ok(vote(&response.vote))
 }
 
 /// Whether the snapshot requires a cluster version that this node does not support.

@@ -171,8 +171,7 @@ async fn unreadable_log_is_fatal() {
 }
 
 /// With tiny snapshots and a follower that keeps falling behind, snapshots arrive while the log is still
-/// being appended to and applied. openraft's core must survive this, even though its purge can overtake its
-/// apply.
+/// being appended to and applied.
 #[tokio::test(start_paused = true)]
 async fn snapshots_under_load_do_not_kill_the_core() {
     let policy = SnapshotPolicy { entries: 30, log_bytes_max: 1, ..SnapshotPolicy::default() };

@@ -1,12 +1,13 @@
 //! openraft's log storage over [`Log`].
 
 use super::conversions::{entry, raft_entry};
-use super::types::{RaftEntry, RaftLogId, RaftVote, Types, log_id, raft_log_id, raft_vote, vote};
+use super::types::{Batch, RaftEntry, RaftLogId, RaftVote, Types, log_id, raft_log_id, raft_vote, vote};
 use crate::api::Metrics;
 use crate::local::VoteLatency;
 use crate::util::{SlowLog, blocking};
-use futures_util::Stream;
-use futures_util::stream;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{Stream, StreamExt, TryStreamExt};
+use openraft::EntryPayload;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use std::fmt::Debug;
 use std::io;
@@ -61,6 +62,20 @@ impl LogStore {
         };
         entries.into_iter().map(raft_entry).collect()
     }
+
+    /// Reads `range` chunk by chunk. It is not clamped: openraft takes a whole range for applied, even entries that
+    /// a failed log has refused.
+    pub(super) fn entries(&self, range: Range<u64>) -> BoxStream<'static, io::Result<RaftEntry>> {
+        let read_next = |(store, mut range): (Self, Range<u64>)| async move {
+            if range.is_empty() {
+                return io::Result::Ok(None);
+            }
+            let part = store.read(range.clone(), APPEND_BYTES_MAX).await?;
+            range.start += advance(&part, &range)?;
+            Ok(Some((stream::iter(part).map(Ok), (store, range))))
+        };
+        stream::try_unfold((self.clone(), range), read_next).try_flatten().boxed()
+    }
 }
 
 impl RaftLogReader<Types> for LogStore {
@@ -68,14 +83,7 @@ impl RaftLogReader<Types> for LogStore {
     where
         R: RangeBounds<u64> + Clone + Debug + Send,
     {
-        let mut range = self.available(&range);
-        let mut entries = Vec::new();
-        while !range.is_empty() {
-            let part = self.read(range.clone(), APPEND_BYTES_MAX).await?;
-            range.start += advance(&part, &range)?;
-            entries.extend(part);
-        }
-        Ok(entries)
+        self.entries(self.available(&range)).try_collect().await
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
@@ -86,25 +94,12 @@ impl RaftLogReader<Types> for LogStore {
     where
         R: RangeBounds<u64> + Clone + Debug + Send,
     {
-        // Not clamped: openraft takes the whole range for applied, even entries that a failed log has refused.
-        let whole = indexes(&range);
-        // Read in chunks, so that a node that is catching up does not load its whole log into memory.
-        let read_next = |(store, mut range): (Self, Range<u64>)| async move {
-            if range.is_empty() {
-                return None;
-            }
-            let part = match store.read(range.clone(), APPEND_BYTES_MAX).await {
-                Ok(part) => part,
-                Err(e) => return Some((vec![Err(e)], (store, 0..0))),
-            };
-            match advance(&part, &range) {
-                Ok(read) => range.start += read,
-                Err(e) => return Some((vec![Err(e)], (store, 0..0))),
-            }
-            Some((part.into_iter().map(Ok).collect(), (store, range)))
-        };
-        let parts = stream::unfold((self.clone(), whole), read_next);
-        Box::pin(futures_util::StreamExt::flat_map(parts, stream::iter))
+        // openraft collects all of this before it applies any, and a node that is catching up must not load its
+        // whole log into memory. So the commands stay in the log, where the state machine reads them.
+        self.entries(indexes(&range)).map_ok(|entry| match entry.payload {
+            EntryPayload::Normal(_) => RaftEntry { payload: EntryPayload::Normal(Batch::IN_LOG), ..entry },
+            _ => entry,
+        })
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<RaftVote>> {

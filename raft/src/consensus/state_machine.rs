@@ -1,16 +1,18 @@
 //! openraft's state machine over [`RouteInfo`]. Nothing else modifies the tables.
 
 use super::applied_state::{AppliedState, AppliedStatePublisher};
+use super::log_store::LogStore;
 use super::snapshot::{self, SnapshotData, Staged};
 use super::types::{
-    EntryOutcomes, Membership, RaftLogId, RaftSnapshotMeta, StoredMembership, Types, command_bytes, log_id,
-    raft_log_id,
+    Batch, EntryOutcomes, Membership, RaftLogId, RaftSnapshotMeta, StoredMembership, Types, command_bytes,
+    log_id, raft_log_id,
 };
 use crate::api::Metrics;
 use crate::util::{Cost, Priority, SlowLog, background, blocking, offload};
 use futures_util::{Stream, TryStreamExt};
 use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
+use std::future::ready;
 use std::io;
 use std::sync::Arc;
 use storage::runtime::Runtime;
@@ -31,6 +33,7 @@ type RaftSnapshot = openraft::type_config::alias::SnapshotOf<Types, SnapshotData
 /// Applies committed entries and snapshots to the tables.
 pub(crate) struct StateMachine {
     tables: Tables,
+    log: LogStore,
     publisher: Arc<AppliedStatePublisher>,
     snapshots: Arc<dyn Snapshots>,
     runtime: Arc<dyn Runtime>,
@@ -49,13 +52,14 @@ struct Tables {
 impl StateMachine {
     /// Creates an empty state machine. openraft then installs the newest snapshot.
     pub(crate) fn new(
+        log: LogStore,
         publisher: Arc<AppliedStatePublisher>,
         snapshots: Arc<dyn Snapshots>,
         runtime: Arc<dyn Runtime>,
         known: ClusterVersion,
         metrics: Arc<Metrics>,
     ) -> Self {
-        Self { tables: Tables::default(), publisher, snapshots, runtime, known, metrics }
+        Self { tables: Tables::default(), log, publisher, snapshots, runtime, known, metrics }
     }
 
     /// Applies entries in order. Expensive work is offloaded, because openraft's core and heartbeats share
@@ -161,13 +165,23 @@ impl RaftStateMachine<Types> for StateMachine {
         Ok((self.tables.table.revision().map(raft_log_id), self.tables.membership.as_ref().clone()))
     }
 
-    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
+    async fn apply<S>(&mut self, entries: S) -> io::Result<()>
     where
         S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + Send,
     {
+        let entries: Vec<_> = entries.try_collect().await?;
+        let (Some((first, _)), Some((last, _))) = (entries.first(), entries.last()) else { return Ok(()) };
+        let mut stored = self.log.entries(first.log_id.index..last.log_id.index + 1);
         let mut slice = Slice::default();
-        while let Some(next) = entries.try_next().await? {
-            slice.push(next);
+        for (mut entry, responder) in entries {
+            if matches!(&entry.payload, EntryPayload::Normal(batch) if *batch == Batch::IN_LOG) {
+                let id = entry.log_id;
+                let found = (&mut stored).try_filter(|stored| ready(stored.log_id == id)).try_next().await?;
+                entry = found.ok_or_else(|| {
+                    io::Error::other(format!("the log has lost committed entry {}", log_id(&id)))
+                })?;
+            }
+            slice.push((entry, responder));
             if slice.bytes >= SLICE_BYTES || slice.entries.len() >= SLICE_ENTRIES {
                 self.apply_slice(std::mem::take(&mut slice)).await?;
             }

@@ -50,6 +50,11 @@ pub(crate) type RaftSnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Batch(pub(crate) Bytes);
 
+impl Batch {
+    /// Stands for a batch that has yet to be read from the log. An encoded batch is never empty.
+    pub(super) const IN_LOG: Self = Self(Bytes::new());
+}
+
 impl fmt::Debug for Batch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Batch({} bytes)", self.0.len())

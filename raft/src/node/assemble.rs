@@ -86,6 +86,7 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
         snapshot_due: snapshot_due.clone(),
     };
     let machine = StateMachine::new(
+        log.clone(),
         applied.clone(),
         snapshots.clone(),
         runtime.clone(),

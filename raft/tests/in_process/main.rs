@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod alerts;
+mod backlog;
 mod batching;
 mod bootstrap;
 mod clocks;

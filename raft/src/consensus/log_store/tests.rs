@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::consensus::state_machine::StateMachine;
+use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
-use openraft::{EntryPayload, StorageError};
 use storage::directory::Directory;
 use storage::files::SystemFiles;
 use storage::log::LogOptions;
@@ -128,8 +128,9 @@ fn adapted(log: Arc<dyn Log>, snapshots: Arc<dyn Snapshots>) -> (ClampedStore, S
         first: Arc::new(AtomicU64::new(u64::MAX)),
     };
     (
-        log,
+        log.clone(),
         StateMachine::new(
+            log.store,
             Arc::default(),
             snapshots,
             Arc::new(SystemRuntime),

@@ -266,6 +266,17 @@ In the soak test, a node used at most 80 MiB of memory, 105 MiB of disk and 104 
 | pause, partition or slow link | 1.55 |
 | majority lost for up to 13 s | 14.26 |
 
+## A frozen broker
+
+`scripts/interop.sh --frozen 5`, and the same with `--nameserver java`: one of two masters gets `SIGSTOP` while a producer sends to both. Brokers and
+producer are RocketMQ 5.5.0 with its default timing. Sends fail until the producer's next route poll, so the five freezes are spread evenly over its
+period of 30 s. Timers set these figures, and a build ran beside both servers.
+
+| server | out of every node's routes after, s | sends failed for, s |
+| --- | ---: | ---: |
+| Java, three nodes | **109** (93.1–120) | **112** (95.5–131) |
+| raft-namesrv, three nodes | **8.7** (8.3–9.8) | **19.1** (9.5–35.2) |
+
 ## Shortcuts
 
 Each shortcut was disabled in turn, at three nodes. The figures are medians of five or seven alternating rounds of one to two seconds; single rounds

@@ -277,6 +277,9 @@ period of 30 s. Timers set these figures, and a build ran beside both servers.
 | Java, three nodes | **109** (93.1–120) | **112** (95.5–131) |
 | raft-namesrv, three nodes | **8.7** (8.3–9.8) | **19.1** (9.5–35.2) |
 
+Probing 1,000 brokers costs a node 1.3% of a core (1.27–1.41). That is the difference from a node with `brokerProbeTimeoutSeconds=0`, side by side on an idle
+machine, in five windows of 10 s. The brokers were simulated, and answered every probe without TLS.
+
 ## Shortcuts
 
 Each shortcut was disabled in turn, at three nodes. The figures are medians of five or seven alternating rounds of one to two seconds; single rounds

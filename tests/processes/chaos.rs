@@ -119,6 +119,29 @@ fn partitioned_leader_is_deposed() {
     chaos.finish();
 }
 
+fn early_elections(out: &Path) -> usize {
+    let log = |id| std::fs::read_to_string(out.join(format!("node-{id}.log"))).unwrap_or_default();
+    (1..=3).map(|id| log(id).matches("campaigns at once").count()).sum()
+}
+
+#[test]
+fn killed_leader_is_replaced_by_the_early_election() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut chaos = Run::start("kill-leader", dir.path());
+    until("a node has found the leader's port closed", || early_elections(dir.path()) > 0);
+    chaos.finish();
+}
+
+#[test]
+fn silently_killed_leader_returns_as_a_new_process() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut chaos = Run::start("kill-leader-silently", dir.path());
+    let id = chaos.await_line("silently: node ").split(' ').rev().nth(1).unwrap().to_owned();
+    let log = || std::fs::read_to_string(dir.path().join(format!("node-{id}.log"))).unwrap();
+    until("it has started again", || log().matches("Name Server boot success").count() >= 2);
+    chaos.finish();
+}
+
 #[test]
 fn data_of_a_replaced_node_is_deleted() {
     let dir = tempfile::tempdir().unwrap();

@@ -38,6 +38,8 @@ pub(super) enum Kind {
     KillRandom,
     /// kill -9 the leader
     KillLeader,
+    /// End the leader without closing its connections, as when its host fails
+    KillLeaderSilently,
     /// kill -9 a majority
     KillMajority,
     /// kill -9 all nodes
@@ -176,6 +178,7 @@ impl Nemesis<'_> {
             Kind::Mix | Kind::None => Ok(()),
             Kind::KillRandom => round.kill(one).await,
             Kind::KillLeader => round.kill(&[leader]).await,
+            Kind::KillLeaderSilently => round.kill_silently(&[leader]).await,
             Kind::KillMajority => round.kill(&nodes[..=nodes.len() / 2]).await,
             Kind::KillAll => round.kill(&nodes).await,
             Kind::Pause => round.pause(one).await,
@@ -279,6 +282,15 @@ impl Round<'_> {
 
     async fn kill(&self, nodes: &[Slot]) -> Result<(), String> {
         self.during(nodes, Effect::Down, self.hold(nodes, [Action::Kill, Action::Start], self.length)).await
+    }
+
+    /// A paused process is as silent as a dead host. It never runs again, and its connections break at the "reboot".
+    async fn kill_silently(&self, nodes: &[Slot]) -> Result<(), String> {
+        let fault = async {
+            let killed = self.hold(nodes, [Action::Pause, Action::Kill], self.length).await;
+            killed.and(self.apply(Action::Start, nodes).await)
+        };
+        self.during(nodes, Effect::Down, fault).await
     }
 
     async fn pause(&self, nodes: &[Slot]) -> Result<(), String> {

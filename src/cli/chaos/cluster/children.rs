@@ -20,6 +20,8 @@ use tokio::time::timeout;
 /// The RocketMQ port of the first node. It is below the ephemeral ports, so it stays free while the node is
 /// down.
 const FIRST_PORT: u16 = 19_876;
+/// From a node's RocketMQ port to the proxy of its peer port.
+const PROXY_PORT_DISTANCE: u16 = 300;
 const STOP_WAIT: Duration = Duration::from_secs(60);
 /// The exit code of a node that cannot listen.
 const CANNOT_LISTEN: i32 = 3;
@@ -51,8 +53,8 @@ impl Children {
         // All of 127.0.0.0/8 is loopback. An address per process keeps concurrent runs apart.
         let [_, high, middle, low] = std::process::id().to_be_bytes();
         let host = Ipv4Addr::new(127, 64 | high & 63, middle, low);
-        let peer_ports: Vec<_> = (1..=count).map(|slot| socket(host, slot, PEER_PORT_DISTANCE)).collect();
-        let network = Network::start(host, &peer_ports).await.map_err(|e| {
+        let ports = |distance| (1..=count).map(|slot| socket(host, slot, distance)).collect();
+        let network = Network::start(ports(PROXY_PORT_DISTANCE), ports(PEER_PORT_DISTANCE)).map_err(|e| {
             Failure::listen(format!("cannot listen on {host}: {e}. Check that the loopback interface is up."))
         })?;
         let nodes = Mutex::new((1..).take(count).map(|id| Node { id, process: None }).collect());
@@ -85,6 +87,7 @@ impl Children {
             return Ok(());
         }
         let spawn = || {
+            self.network.open(slot)?;
             let log = File::options().create(true).append(true).open(self.log(node.id))?;
             child::command(&std::env::current_exe()?, None)?
                 .args(["serve", "-DhttpTrustLoopback=true", "-DenableControllerInNamesrv=true", "--data"])
@@ -118,6 +121,7 @@ impl Children {
             drop(process.kill().await);
             return Err(format!("node {slot} did not stop within {} s", STOP_WAIT.as_secs()));
         }
+        self.network.close(slot).await;
         Ok(())
     }
 

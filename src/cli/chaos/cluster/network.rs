@@ -5,18 +5,21 @@
 //! versions.
 
 use crate::cli::chaos::history::Slot;
+use crate::cli::chaos::recorder::lock;
 use serde::Deserialize;
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
+use std::sync::Mutex;
 use std::time::Duration;
 use storage::{LogId, Vote};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::task::AbortOnDropHandle;
 
 const HELLO_BYTES_MAX: u32 = 4 << 10;
 /// The HMAC that follows the hello in its frame.
@@ -40,20 +43,37 @@ pub(super) struct Network {
     links: watch::Sender<Links>,
     /// The proxies' addresses, in slot order.
     pub(super) addresses: Vec<SocketAddr>,
-    _proxies: JoinSet<()>,
+    peer_ports: Vec<SocketAddr>,
+    /// The task that owns the port of each open proxy.
+    listeners: Mutex<BTreeMap<Slot, AbortOnDropHandle<()>>>,
 }
 
 impl Network {
-    pub(super) async fn start(host: Ipv4Addr, peer_ports: &[SocketAddr]) -> io::Result<Self> {
-        let (links, mut addresses, mut proxies) = (watch::Sender::default(), Vec::new(), JoinSet::new());
-        for (slot, upstream) in (1..).zip(peer_ports) {
-            let listener = TcpListener::bind((host, 0)).await?;
-            addresses.push(listener.local_addr()?);
-            let proxy =
-                Proxy { slot, slots: peer_ports.len(), upstream: *upstream, links: links.subscribe() };
-            proxies.spawn(proxy.serve(listener));
+    pub(super) fn start(addresses: Vec<SocketAddr>, peer_ports: Vec<SocketAddr>) -> io::Result<Self> {
+        let network =
+            Self { links: watch::Sender::default(), addresses, peer_ports, listeners: Mutex::default() };
+        (1..=network.addresses.len()).try_for_each(|slot| network.open(slot))?;
+        Ok(network)
+    }
+
+    /// Accepts connections for a node.
+    pub(super) fn open(&self, slot: Slot) -> io::Result<()> {
+        if let Entry::Vacant(closed) = lock(&self.listeners).entry(slot) {
+            let listener = std::net::TcpListener::bind(self.addresses[slot - 1])?;
+            listener.set_nonblocking(true)?;
+            let (slots, upstream) = (self.peer_ports.len(), self.peer_ports[slot - 1]);
+            let proxy = Proxy { slot, slots, upstream, links: self.links.subscribe() };
+            closed
+                .insert(AbortOnDropHandle::new(tokio::spawn(proxy.serve(TcpListener::from_std(listener)?))));
         }
-        Ok(Self { links, addresses, _proxies: proxies })
+        Ok(())
+    }
+
+    /// Refuses connections for a node, which is how the others learn that its process has ended.
+    pub(super) async fn close(&self, slot: Slot) {
+        let Some(listener) = lock(&self.listeners).remove(&slot) else { return };
+        listener.abort();
+        drop(listener.await);
     }
 
     pub(super) fn set(&self, links: Links) {
@@ -71,13 +91,12 @@ struct Proxy {
 
 impl Proxy {
     async fn serve(self, listener: TcpListener) {
-        let mut connections = JoinSet::new();
         loop {
             match listener.accept().await {
-                Ok((caller, _)) => drop(connections.spawn(self.clone().relay(caller))),
+                // A connection outlives the port, because its last bytes may still be held.
+                Ok((caller, _)) => drop(tokio::spawn(self.clone().relay(caller))),
                 Err(_) => sleep(Duration::from_millis(50)).await,
             }
-            while connections.try_join_next().is_some() {}
         }
     }
 

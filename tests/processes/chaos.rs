@@ -277,3 +277,23 @@ fn truncated_history_is_inconclusive_and_other_files_are_refused() {
         assert_eq!(run(&["chaos", "check", &path]).status.code(), Some(expected), "{text}");
     }
 }
+
+#[test]
+fn report_has_the_median_outage_and_explains_failed_operations() {
+    let dir = tempfile::tempdir().unwrap();
+    let write = |tenth: u64| {
+        let outcome = if matches!(tenth, 12..=13 | 22..=27) { "notSent" } else { "ok" };
+        let request = json!({ "write": { "key": "k", "value": "a" } });
+        json!({ "op": { "start": tenth * 100_000, "end": tenth * 100_000 + 1, "node": 1, "connection": 1, "request": request, "outcome": outcome }})
+    };
+    let fault =
+        |start: u64| json!({ "fault": { "kind": "pause", "start": start, "end": start + 1, "impacts": [] } });
+    let records: Vec<_> = (0..40).map(write).chain([1_000_000, 2_000_000, 3_000_000].map(fault)).collect();
+    let history = write_history(&dir.path().join("history"), &records);
+    let stdout = String::from_utf8(run(&["chaos", "check", &history]).stdout).unwrap();
+    let words = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(
+        words.contains("pause 3 0.30 s 0.70 s") && words.contains("Failed operations are expected"),
+        "{stdout}"
+    );
+}

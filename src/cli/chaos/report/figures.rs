@@ -10,8 +10,8 @@ const NO_FAULT: &str = "(no fault)";
 #[derive(Debug, Default)]
 pub(super) struct Figures {
     pub(super) count: usize,
-    /// The longest period during which no node acknowledged a write.
-    pub(super) write_outage: Micros,
+    /// For each fault, the longest period during which no node acknowledged a write. Sorted.
+    pub(super) write_outages: Vec<Micros>,
     pub(super) failed_lookups: usize,
     /// The longest time from a broker's death to the last linearizable lookup that showed it.
     pub(super) dead_broker: Option<Micros>,
@@ -19,10 +19,9 @@ pub(super) struct Figures {
 
 /// The figures by kind of fault. Recovery time is attributed to a fault until the next one starts.
 pub(super) fn by_kind(history: &History) -> BTreeMap<&str, Figures> {
-    let kind_at = |time: Micros| {
-        let started = history.faults.partition_point(|fault| fault.start <= time);
-        started.checked_sub(1).map_or(NO_FAULT, |last| &history.faults[last].kind)
-    };
+    let fault_at = |time: Micros| history.faults.partition_point(|fault| fault.start <= time).checked_sub(1);
+    let kind_of = |fault: Option<usize>| fault.map_or(NO_FAULT, |at| &history.faults[at].kind);
+    let kind_at = |time: Micros| kind_of(fault_at(time));
     let mut kinds = BTreeMap::<_, Figures>::new();
     for fault in &history.faults {
         kinds.entry(&*fault.kind).or_default().count += 1;
@@ -32,11 +31,16 @@ pub(super) fn by_kind(history: &History) -> BTreeMap<&str, Figures> {
     // An outage may last until the end.
     acknowledged.extend(history.ops.iter().filter(|op| op.is_write()).map(|op| op.end).max());
     acknowledged.sort_unstable();
+    let mut outages = BTreeMap::<_, Micros>::new();
     for pair in acknowledged.windows(2) {
         // An outage can overlap the neighboring faults at either end.
-        let figures = kinds.entry(kind_at(pair[0].midpoint(pair[1]))).or_default();
-        figures.write_outage = figures.write_outage.max(pair[1] - pair[0]);
+        let longest = outages.entry(fault_at(pair[0].midpoint(pair[1]))).or_default();
+        *longest = (pair[1] - pair[0]).max(*longest);
     }
+    for (fault, outage) in outages {
+        kinds.entry(kind_of(fault)).or_default().write_outages.push(outage);
+    }
+    kinds.values_mut().for_each(|figures| figures.write_outages.sort_unstable());
     for op in failed_lookups_at_healthy_nodes(history) {
         kinds.entry(kind_at(op.start)).or_default().failed_lookups += 1;
     }

@@ -12,5 +12,8 @@ pub(super) fn table<const N: usize>(header: [&str; N], rows: &[[String; N]]) -> 
             row.iter().map(|cell| format!("<td>{}</td>", escape(cell))).collect::<String>()
         )
     };
-    format!("<table>\n<tr>{head}</tr>\n{}</table>\n", rows.iter().map(row).collect::<String>())
+    format!(
+        "<div class=\"wide\"><table>\n<tr>{head}</tr>\n{}</table></div>\n",
+        rows.iter().map(row).collect::<String>()
+    )
 }

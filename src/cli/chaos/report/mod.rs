@@ -5,18 +5,26 @@ mod markup;
 mod timeline;
 
 use super::checker::{Conclusion, Verdict};
-use super::history::{History, Outcome, seconds};
+use super::history::{History, Micros, Outcome, seconds};
 use crate::cli::output;
 use markup::{escape, table};
 use std::io;
 use std::path::Path;
 
 const RULE_COLUMNS: [&str; 3] = ["RULE", "EXERCISED", "VIOLATIONS"];
-const FAULT_COLUMNS: [&str; 5] =
-    ["FAULT", "COUNT", "LONGEST WRITE OUTAGE", "FAILED LOOKUPS AT HEALTHY NODES", "DEAD BROKER STAYED"];
+const FAULT_COLUMNS: [&str; 6] = [
+    "FAULT",
+    "COUNT",
+    "MEDIAN WRITE OUTAGE",
+    "LONGEST",
+    "FAILED LOOKUPS AT HEALTHY NODES",
+    "DEAD BROKER STAYED",
+];
+const WHY_FAILURES_PASS: &str =
+    "Failed operations are expected: clients keep asking nodes that are down, cut off or without a leader.";
 /// CSS classes and their labels.
 const LEGEND: [(&str, &str); 13] = [
-    ("leader", "leader"),
+    ("leader", "Raft leader"),
     ("follower", "follower"),
     ("leaderless", "no leader"),
     ("unreachable", "no answer"),
@@ -25,7 +33,7 @@ const LEGEND: [(&str, &str); 13] = [
     ("cut-off", "cut off"),
     ("slow", "slowed"),
     ("death", "broker dies"),
-    ("election", "master elected"),
+    ("election", "controller elects a broker master"),
     ("violated", "violation"),
     ("lookups", "lookups"),
     ("writes", "writes"),
@@ -34,19 +42,22 @@ const LEGEND: [(&str, &str); 13] = [
 pub(super) struct Report<'a> {
     history: &'a History,
     verdict: &'a Verdict,
-    faults: Vec<[String; 5]>,
+    faults: Vec<[String; 6]>,
 }
 
 impl<'a> Report<'a> {
     pub(super) fn new(history: &'a History, verdict: &'a Verdict) -> Self {
-        let duration = |time| format!("{:.2} s", seconds(time));
+        let duration = |time: Option<&Micros>| {
+            time.map_or_else(|| "-".to_owned(), |time| format!("{:.2} s", seconds(*time)))
+        };
         let row = |(kind, figures): (&str, figures::Figures)| {
             [
                 kind.to_owned(),
                 figures.count.to_string(),
-                duration(figures.write_outage),
+                duration(figures.write_outages.get(figures.write_outages.len() / 2)),
+                duration(figures.write_outages.last()),
                 figures.failed_lookups.to_string(),
-                figures.dead_broker.map_or_else(|| "-".to_owned(), duration),
+                duration(figures.dead_broker.as_ref()),
             ]
         };
         Self { history, verdict, faults: figures::by_kind(history).into_iter().map(row).collect() }
@@ -72,6 +83,11 @@ impl<'a> Report<'a> {
             seconds(ops.last().map_or(0, |op| op.end)),
             self.history.faults.len(),
         )
+    }
+
+    fn explanation(&self) -> Option<&'static str> {
+        let has_failures = self.history.ops.iter().any(|op| !op.is_ok());
+        (has_failures && !self.history.faults.is_empty()).then_some(WHY_FAILURES_PASS)
     }
 
     fn rules(&self) -> Vec<[String; 3]> {
@@ -111,6 +127,7 @@ impl<'a> Report<'a> {
         lines.extend([String::new(), format!("History: {}", file.display())]);
         lines.extend(page.map(|page| format!("Report:  {}", page.display())));
         lines.push(format!("Repeat:  {}", self.history.run.command));
+        lines.extend(self.explanation().map(str::to_owned));
         lines.push(format!("{}: {}", self.conclusion(), self.totals()));
         output::lines(&lines)
     }
@@ -128,15 +145,18 @@ impl<'a> Report<'a> {
 <title>Chaos run {seed}: {conclusion}</title>
 <style>{style}</style>
 <h1>Chaos run: <span class="{conclusion}">{conclusion}</span></h1>
-<p>{totals}{started}<br><code>{command}</code></p>
+<p>{totals}{started}<br>{explanation}</p>
+<p><code>{command}</code></p>
 <pre>{findings}</pre>
-{timeline}
+<p class="narrow">Scroll sideways for the whole timeline.</p>
+<div class="wide" tabindex="0">{timeline}</div>
 <p class="legend">{legend}</p>
 <h2>Faults</h2>
 {faults}<h2>Rules</h2>
 {rules}</html>
 "#,
             style = include_str!("style.css"),
+            explanation = self.explanation().unwrap_or_default(),
             totals = self.totals(),
             started = self.history.clock(0).map_or_else(String::new, |at| format!("; started at {at}")),
             command = escape(&self.history.run.command),

@@ -142,7 +142,7 @@ impl Timeline<'_> {
         let plain = plain.map(|event| (event.at, format!("{} dies", event.broker)));
         let replicas =
             replicas.map(|event| (event.at, format!("replica {} of {} stops", event.id, event.group)));
-        self.lane("brokers", "death", plain.chain(replicas));
+        self.lane("broker deaths", "death", plain.chain(replicas));
     }
 
     fn elections(&mut self) {
@@ -152,7 +152,7 @@ impl Timeline<'_> {
             seen.insert((group, epoch))
                 .then(|| (reply.end, format!("master {master} of {group} in epoch {epoch}")))
         });
-        self.lane("elections", "election", elections);
+        self.lane("broker elections", "election", elections);
     }
 
     fn violations(&mut self, verdict: &Verdict) {

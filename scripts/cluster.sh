@@ -10,13 +10,15 @@
 #   scripts/cluster.sh status         what each node says about itself
 #   scripts/cluster.sh leader         the number of the leader
 #   scripts/cluster.sh addresses      the nodes' addresses, joined with ';'
-# Environment: DIR (data/cluster) for data, logs and pid files; HOST (127.0.0.1), the address that all listen on;
+# Environment: DIR (data/cluster in a clone, or else ~/.local/state/raft-namesrv/cluster) for data, logs and pid files;
+# HOST (127.0.0.1), the address that all listen on;
 # BASE_PORT (9876) of node 1, node 2 has the next one; NODES (3); BIN, the server's binary (default: the installed one, or else the release build);
 # NODE_ARGS, more arguments for each `serve`. With a HOST beyond loopback the nodes need a secret (export
 # RAFT_NAMESRV_PEER_SECRET), and changes need a token.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 
+if is_packaged; then DIR=${DIR:-${XDG_STATE_HOME:-${HOME:-$PWD}/.local/state}/raft-namesrv/cluster}; fi
 DIR=${DIR:-$repository/data/cluster}
 HOST=${HOST:-127.0.0.1}
 BASE_PORT=${BASE_PORT:-9876}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the release tarball and its checksum in target/dist: the stripped binary, man pages, shell completions, a sample
-# config and the manual.
+# config, the manual, and the scripts for a local cluster and chaos.
 #   scripts/dist.sh [--deb [CARGO-DEB-OPTION...]]
 # --deb  build the Debian package from the same files instead (needs cargo-deb: scripts/install-build-deps.sh package)
 # BIN names the server's binary (default: that of scripts/portable.sh, which reads TARGET). Prints the path of the result.
@@ -43,6 +43,8 @@ collect_files() {
   mkdir -p "$manual"
   cp -R README.md README.zh-CN.md SECURITY.md CHANGELOG.md CONTRIBUTING.md LICENSE docker-compose.yml docs deploy "$manual"
   install -D src/admin/openapi.yaml "$manual/src/admin/openapi.yaml"
+  mkdir "$stage/share/raft-namesrv"
+  cp --parents scripts/{cluster,query,chaos/*,lib/common,lib/counted-chaos}.sh "$stage/share/raft-namesrv"
   chmod -R u=rwX,go=rX "$stage"
 }
 

@@ -10,6 +10,7 @@
 # The last line is 'N passed, N failed'; the exit code is 1 if any failed.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
+. "$repository/scripts/lib/packaged-scripts.sh"
 
 for way in "$@"; do
   case "$way" in
@@ -104,6 +105,7 @@ try_tarball() {
   check '  --version has the commit' prints "^commit=$(git -C "$repository" rev-parse --short=12 HEAD)" "$top/bin/raft-namesrv" --version
   check '  and no path of this machine is in it' prints '^0$' grep -cF -e "$repository/" -e "$HOME/." "$top/bin/raft-namesrv"
   check_binary "$top/bin/raft-namesrv"
+  check_packaged_scripts "$top"
   check_old_glibc "$top/bin/raft-namesrv"
 }
 

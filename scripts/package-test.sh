@@ -6,6 +6,7 @@
 # binary (default: the release build). The last line is 'N passed, N failed'; the exit code is 1 if any failed.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
+. "$repository/scripts/lib/packaged-scripts.sh"
 . "$repository/scripts/lib/containers.sh"
 
 prepare package "$@"
@@ -83,6 +84,7 @@ check '  and completions' test -s "$work/files/usr/share/bash-completion/complet
 check '  and the runbooks' test -s "$work/files/usr/share/doc/raft-namesrv/docs/runbooks/README.md"
 check '  whose links are valid' links_are_valid "$work/files/usr/share/doc/raft-namesrv"
 check '  and depends on the C library' prints libc6 dpkg-deb --field "$work/packages/1.deb" Depends
+check_packaged_scripts "$work/files/usr"
 check 'a base image with systemd is imported' import_base_image bookworm-systemd --include=systemd
 go_on
 check 'systemd boots' boot

@@ -25,11 +25,16 @@ binary() {
   export BIN
 }
 
+# The tarball and the package have the scripts in PREFIX/share/raft-namesrv, and their binary in PREFIX/bin.
+is_packaged() { [[ $repository == */share/raft-namesrv && ! -e $repository/Cargo.toml ]]; }
+
 # For the scripts that users run. A test of this checkout calls `binary`, because an installed one may be older.
 installed_binary() {
+  local path=$PATH
+  if is_packaged; then path=${repository%/*/*}/bin:$PATH; fi
   if [ -z "${BIN:-}" ]; then
-    BIN=$(type -P raft-namesrv) || command -v cargo >/dev/null \
-      || die "neither raft-namesrv nor cargo is on the PATH; install one of them, or set BIN"
+    BIN=$(PATH=$path type -P raft-namesrv) || { ! is_packaged && command -v cargo >/dev/null; } \
+      || die "raft-namesrv is not on the PATH, and cannot be built here; install it, or set BIN"
     echo "using ${BIN:-the release build of this checkout}; set BIN for another binary" >&2
   fi
   binary

@@ -1,6 +1,7 @@
 //! `brokers`: lists the brokers with their state, and drains, evicts or releases them.
 
 mod holdings;
+mod queries;
 mod wait;
 
 use super::operate::{self, Mode};

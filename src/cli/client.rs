@@ -168,13 +168,13 @@ impl Client {
         self.fetch_settings(&command).await
     }
 
-    pub(super) async fn fetch_settings(
-        &mut self,
-        command: &RemotingCommand,
-    ) -> Result<Vec<(String, String)>, Failure> {
-        let response = self.must(command).await?;
-        Ok(String::from_utf8_lossy(&response.body).lines().filter_map(setting).collect())
+    async fn fetch_settings(&mut self, command: &RemotingCommand) -> Result<Vec<(String, String)>, Failure> {
+        Ok(settings_of(&self.must(command).await?))
     }
+}
+
+pub(super) fn settings_of(response: &RemotingCommand) -> Vec<(String, String)> {
+    String::from_utf8_lossy(&response.body).lines().filter_map(setting).collect()
 }
 
 /// Parses one line of a code 319 response. Java does not escape values, so a Windows path may contain invalid

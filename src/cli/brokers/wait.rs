@@ -1,6 +1,7 @@
 //! `brokers drain --wait`: waits until a drained broker may stop.
 
-use super::holdings::{Broker, Holdings};
+use super::holdings::Holdings;
+use super::queries::{Asked, Broker, NoAnswer};
 use crate::cli::client::Client;
 use crate::cli::target::Target;
 use crate::cli::{Failure, operate, output, output::Format};
@@ -46,26 +47,9 @@ pub(super) async fn run(
     }
 }
 
-/// What an attempt to ask the master yields.
-enum Answer {
-    Holds(Holdings),
-    /// Why there is none yet.
-    Missing(String),
-    Refused(String),
-}
-
-async fn ask(name: &str, is_retiring: bool, target: &Target) -> Answer {
-    let master = match target.any(async |address| master_of(name, address, target).await).await {
-        Ok((_, master)) => master,
-        Err(failure) => return Answer::Missing(failure.message),
-    };
-    let holdings =
-        async { Broker(Client::connect(&master, target.timeout()).await?).holdings(is_retiring).await };
-    match holdings.await {
-        Ok(holdings) => Answer::Holds(holdings),
-        Err(failure) if failure.is_unanswered() => Answer::Missing(failure.message),
-        Err(failure) => Answer::Refused(failure.message),
-    }
+async fn ask(name: &str, is_retiring: bool, target: &Target) -> Asked<Holdings> {
+    let (_, master) = target.any(async |address| master_of(name, address, target).await).await?;
+    Holdings::of(Broker(Client::connect(&master, target.timeout()).await?), name, is_retiring).await
 }
 
 async fn master_of(name: &str, nameserver: &str, target: &Target) -> Result<String, Failure> {
@@ -81,25 +65,30 @@ async fn master_of(name: &str, nameserver: &str, target: &Target) -> Result<Stri
 }
 
 /// Asks until nothing remains. After `limit`, returns what does.
-async fn wait(limit: Duration, mut ask: impl AsyncFnMut() -> Answer) -> Result<(), String> {
+async fn wait(limit: Duration, mut ask: impl AsyncFnMut() -> Asked<Holdings>) -> Result<(), String> {
     let begun = Instant::now();
     let mut next_progress = begun;
     let mut last_arrival: Option<(i64, Instant)> = None;
+    let mut was_empty = false;
     loop {
         let seconds_to_poll = ROUTES_POLLED_WITHIN.as_secs().saturating_sub(begun.elapsed().as_secs());
         let remaining = match ask().await {
-            Answer::Refused(why) => return Err(why),
-            Answer::Missing(why) => {
+            Err(NoAnswer::Lasting(why)) => return Err(why),
+            Err(NoAnswer::Passing(why)) => {
                 last_arrival = None;
                 vec![why]
             }
-            Answer::Holds(Holdings { arrivals, mut remaining }) => {
+            Ok(Holdings { arrivals, mut remaining }) => {
+                // A message that moves between two queues can be in neither count of one pass.
+                let is_confirmed = std::mem::replace(&mut was_empty, remaining.is_empty());
                 last_arrival.take_if(|(before, _)| *before != arrivals);
                 let (_, at) = last_arrival.get_or_insert((arrivals, Instant::now()));
                 if seconds_to_poll > 0 {
                     remaining.insert(0, format!("producers have {seconds_to_poll} s to poll their routes"));
                 } else if at.elapsed() < QUIET_MIN {
                     remaining.insert(0, "messages still arrive".to_owned());
+                } else if remaining.is_empty() && !is_confirmed {
+                    remaining.push("a second count must confirm that nothing remains".to_owned());
                 }
                 remaining
             }
@@ -124,26 +113,25 @@ mod tests {
     use super::*;
 
     /// Waits for up to 100 s for a broker whose answer depends on the second. Returns when that ended, and how.
-    async fn outcome(answer: impl Fn(i64) -> Answer) -> (u64, String) {
+    async fn outcome(answer: impl Fn(i64) -> Asked<Holdings>) -> (u64, String) {
         let begun = Instant::now();
         let result = wait(Duration::from_secs(100), async || answer(begun.elapsed().as_secs() as i64)).await;
         (begun.elapsed().as_secs(), result.err().unwrap_or_default())
     }
 
-    fn holds(arrivals: i64, has_backlog: bool) -> Answer {
-        Answer::Holds(Holdings {
-            arrivals,
-            remaining: Vec::from_iter(has_backlog.then(|| "backlog".to_owned())),
-        })
+    #[expect(clippy::unnecessary_wraps, reason = "callers return the result directly")]
+    fn holds(arrivals: i64, has_backlog: bool) -> Asked<Holdings> {
+        Ok(Holdings { arrivals, remaining: Vec::from_iter(has_backlog.then(|| "backlog".to_owned())) })
     }
 
     #[tokio::test(start_paused = true)]
     async fn it_waits_for_a_poll_for_the_last_send_and_for_the_backlog() {
         assert_eq!(outcome(|_| holds(1, false)).await, (32, String::new()));
         assert_eq!(outcome(|second| holds(second.min(50), false)).await, (56, String::new()));
-        assert_eq!(outcome(|second| holds(1, second < 70)).await, (70, String::new()));
+        assert_eq!(outcome(|second| holds(1, second < 70)).await, (72, String::new()));
+        assert_eq!(outcome(|second| holds(1, second != 40 && second < 70)).await, (72, String::new()));
         let restarts = |second| {
-            if (10..40).contains(&second) { Answer::Missing("down".into()) } else { holds(1, false) }
+            if (10..40).contains(&second) { Err(NoAnswer::Passing("down".into())) } else { holds(1, false) }
         };
         assert_eq!(outcome(restarts).await, (46, String::new()));
     }
@@ -154,6 +142,9 @@ mod tests {
         assert!(second == 100 && why.starts_with("messages still arrive, backlog."), "{second}: {why}");
         let why = wait(Duration::from_secs(20), async || holds(1, false)).await.unwrap_err();
         assert!(why.starts_with("producers have 12 s "), "{why}");
-        assert_eq!(outcome(|_| Answer::Refused("no permission".into())).await, (0, "no permission".into()));
+        assert_eq!(
+            outcome(|_| Err(NoAnswer::Lasting("no permission".into()))).await,
+            (0, "no permission".into())
+        );
     }
 }

@@ -2,8 +2,9 @@
 
 use super::client::Client;
 use super::{Failure, output, output::Format, target::Target};
-use crate::namesrv::operations::{Operation, Report};
+use crate::namesrv::operations::{DRAINED_MS, Operation, Report};
 use crate::remoting::wire::codes::{request, result};
+use std::time::Duration;
 
 /// Flags of every command that sends an [`Operation`].
 #[derive(Debug, Clone, Copy, clap::Args)]
@@ -53,6 +54,8 @@ async fn send(operation: &Operation, address: &str, target: &Target) -> Result<R
              upgrade"
         )));
     }
+    let drained_for = response.field(DRAINED_MS).and_then(|ms| ms.parse().ok()).map(Duration::from_millis);
     serde_json::from_slice(&client.success(response)?.body)
+        .map(|report| Report { drained_for, ..report })
         .map_err(|error| Failure::refused(format!("{address}: invalid JSON in the report: {error}")))
 }

@@ -33,12 +33,23 @@ pub(super) async fn run(
     if target.format() == Format::Text {
         operate::print(&report, target)?;
     }
-    let waited = wait(limit, async || ask(name, is_retiring, target).await).await;
-    waited.map_err(|why| Failure::refused(format!("{name} stays drained, but must keep running: {why}")))?;
-    if operate::execute(&Operation { dry_run: true, reason: None, ..drain }, target).await?.changed {
-        return Err(Failure::refused(format!(
-            "{name} was undrained meanwhile; see `raft-namesrv why {name}`"
-        )));
+    let check = Operation { dry_run: true, reason: None, ..drain };
+    let begun = Instant::now();
+    // A new drain reaches the routes only after its proposal.
+    let mut age = Some(report.drained_for.filter(|_| !report.changed).unwrap_or_default());
+    while let Some(drained_for) = age {
+        let left = limit.saturating_sub(begun.elapsed());
+        let waited = wait(left, drained_for, async || ask(name, is_retiring, target).await).await;
+        waited
+            .map_err(|why| Failure::refused(format!("{name} stays drained, but must keep running: {why}")))?;
+        let now = operate::execute(&check, target).await?;
+        if now.changed {
+            return Err(Failure::refused(format!(
+                "{name} was undrained meanwhile; see `raft-namesrv why {name}`"
+            )));
+        }
+        // The drain may have ended and begun again.
+        age = now.drained_for.filter(|age| *age < ROUTES_POLLED_WITHIN);
     }
     report.summary = format!("{name} may be {}", if is_retiring { "retired" } else { "restarted" });
     match target.format() {
@@ -65,13 +76,18 @@ async fn master_of(name: &str, nameserver: &str, target: &Target) -> Result<Stri
 }
 
 /// Asks until nothing remains. After `limit`, returns what does.
-async fn wait(limit: Duration, mut ask: impl AsyncFnMut() -> Asked<Holdings>) -> Result<(), String> {
+async fn wait(
+    limit: Duration,
+    drained_for: Duration,
+    mut ask: impl AsyncFnMut() -> Asked<Holdings>,
+) -> Result<(), String> {
     let begun = Instant::now();
     let mut next_progress = begun;
     let mut last_arrival: Option<(i64, Instant)> = None;
     let mut was_empty = false;
     loop {
-        let seconds_to_poll = ROUTES_POLLED_WITHIN.as_secs().saturating_sub(begun.elapsed().as_secs());
+        let seconds_to_poll =
+            ROUTES_POLLED_WITHIN.as_secs().saturating_sub((drained_for + begun.elapsed()).as_secs());
         let remaining = match ask().await {
             Err(NoAnswer::Lasting(why)) => return Err(why),
             Err(NoAnswer::Passing(why)) => {
@@ -86,7 +102,7 @@ async fn wait(limit: Duration, mut ask: impl AsyncFnMut() -> Asked<Holdings>) ->
                 if seconds_to_poll > 0 {
                     remaining.insert(0, format!("producers have {seconds_to_poll} s to poll their routes"));
                 } else if at.elapsed() < QUIET_MIN {
-                    remaining.insert(0, "messages still arrive".to_owned());
+                    remaining.insert(0, format!("no message may arrive for {} s", QUIET_MIN.as_secs()));
                 } else if remaining.is_empty() && !is_confirmed {
                     remaining.push("a second count must confirm that nothing remains".to_owned());
                 }
@@ -115,7 +131,9 @@ mod tests {
     /// Waits for up to 100 s for a broker whose answer depends on the second. Returns when that ended, and how.
     async fn outcome(answer: impl Fn(i64) -> Asked<Holdings>) -> (u64, String) {
         let begun = Instant::now();
-        let result = wait(Duration::from_secs(100), async || answer(begun.elapsed().as_secs() as i64)).await;
+        let result =
+            wait(Duration::from_secs(100), Duration::ZERO, async || answer(begun.elapsed().as_secs() as i64))
+                .await;
         (begun.elapsed().as_secs(), result.err().unwrap_or_default())
     }
 
@@ -139,8 +157,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn it_says_what_remains() {
         let (second, why) = outcome(|second| holds(second / 4, true)).await;
-        assert!(second == 100 && why.starts_with("messages still arrive, backlog."), "{second}: {why}");
-        let why = wait(Duration::from_secs(20), async || holds(1, false)).await.unwrap_err();
+        assert!(
+            second == 100 && why.starts_with("no message may arrive for 5 s, backlog."),
+            "{second}: {why}"
+        );
+        let why = wait(Duration::from_secs(8), Duration::from_secs(12), async || holds(1, false))
+            .await
+            .unwrap_err();
         assert!(why.starts_with("producers have 12 s "), "{why}");
         assert_eq!(
             outcome(|_| Err(NoAnswer::Lasting("no permission".into()))).await,

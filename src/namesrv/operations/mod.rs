@@ -7,7 +7,7 @@ mod report;
 mod request;
 mod view_spec;
 
-pub(crate) use report::Report;
+pub(crate) use report::{DRAINED_MS, Report};
 pub(crate) use request::{Operation, Verb, is_dry_run};
 pub(crate) use view_spec::ViewSpec;
 

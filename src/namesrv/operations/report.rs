@@ -3,8 +3,12 @@
 use crate::namesrv::health::TopicSample;
 use crate::util::phrases::counted;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 use storage::Outcome;
 use storage::command::Name;
+
+/// In the reply to a drain, the field that says how long it has lasted at least. Older releases do not send it.
+pub(crate) const DRAINED_MS: &str = "__DRAINED_MS";
 
 /// What a command changed, or would change. It is the body of the reply, and what `--json` prints.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +26,9 @@ pub(crate) struct Report {
     /// The users' topics that lose their last writable queue.
     pub(crate) unwritable_topics: TopicSample,
     pub(crate) warnings: Vec<Warning>,
+    /// From [`DRAINED_MS`].
+    #[serde(skip)]
+    pub(crate) drained_for: Option<Duration>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use super::{Progress, Service};
 use crate::liveness::Liveness;
 use crate::namesrv::handlers::replies;
 use crate::namesrv::health::Observations;
-use crate::namesrv::operations::{self, Operation, Report, Verb};
+use crate::namesrv::operations::{self, DRAINED_MS, Operation, Report, Verb};
 use crate::remoting::protocol::Reply;
 use crate::remoting::wire::RemotingCommand;
 use raft::Node;
@@ -40,6 +40,7 @@ impl Service {
         let (node, liveness, proposer) =
             (self.node.clone(), self.liveness.clone(), Arc::clone(&self.proposer));
         let execute = async move {
+            let drained = operation.subject.clone().filter(|_| matches!(operation.verb, Verb::Drain));
             let (change, mut report) = plan(operation, &node, &liveness, deadline).await?;
             if let Some(change) = change.filter(|_| !report.dry_run) {
                 // Planning scans all topics, and must not use up the time for the proposal.
@@ -47,10 +48,14 @@ impl Service {
                 let done = done.map_err(|error| replies::of_failed_write(&error))?;
                 report.complete(done.position.index, &done.outcome);
             }
-            serde_json::to_vec(&report).map_err(|error| Reply::error(error.to_string()))
+            let json = serde_json::to_vec(&report).map_err(|error| Reply::error(error.to_string()))?;
+            let reply = Reply::with_body(json.into());
+            Ok(match drained.and_then(|name| Some(proposer.least_age_ms(node.table().drain(&name)?))) {
+                Some(ms) => reply.with(DRAINED_MS, &ms.to_string()),
+                None => reply,
+            })
         };
-        let reply =
-            async move { execute.await.map_or_else(|refusal| refusal, |json| Reply::with_body(json.into())) };
+        let reply = async move { execute.await.unwrap_or_else(|refusal| refusal) };
         Progress::OrderedUntil(deadline, Box::pin(async move { Progress::Done(reply.await) }))
     }
 }

@@ -18,6 +18,14 @@ pub(super) struct Proposer {
 }
 
 impl Proposer {
+    /// Returns how long ago a command was proposed, at least.
+    pub(super) fn least_age_ms(&self, origin: &Origin) -> u64 {
+        /// Each of two nodes corrects its clock only if that is 5 s off.
+        const CLOCK_DIFFERENCE_MS_MAX: u64 = 10_000;
+        let doubt = if origin.node == self.node_id { 0 } else { CLOCK_DIFFERENCE_MS_MAX };
+        self.runtime.unix_ms().saturating_sub(origin.unix_ms).saturating_sub(doubt)
+    }
+
     pub(super) fn new(node: Node, node_id: NodeId, runtime: Arc<dyn Runtime>) -> Self {
         Self { node, node_id, runtime }
     }

@@ -212,3 +212,16 @@ fn passing_errors_are_retried() {
     let _broker = Broker::master(&node, "a", &address.to_string(), &["t"]);
     assert_fails(&node, "brokers drain a --wait 1h", 1, "code 16");
 }
+
+#[test]
+fn time_for_producers_counts_from_the_drain() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single_node(dir.path(), &[]);
+    let address = serve_requests(|request| Some(READ.reply(request)));
+    let _broker = Broker::master(&node, "a", &address.to_string(), &["t"]);
+    let has_all_time = || attempt(&node, "brokers drain a --wait 0s").stderr.contains("have 32 s");
+    assert!(has_all_time());
+    crate::process::until("a later call has less to wait for", || !has_all_time());
+    succeed(&node, "brokers undrain a");
+    assert!(has_all_time());
+}

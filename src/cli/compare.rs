@@ -6,6 +6,8 @@ use super::client::Client;
 use super::target::{Addresses, Target};
 use super::{Failure, http, output, output::Format};
 use crate::admin::backup_schedule;
+use crate::node::DIRECTORY_ID_KEY;
+use crate::node::config::NODE_ID_KEY;
 use crate::remoting::protocol::body::ORDER_TOPIC_NAMESPACE;
 use crate::util::phrases::counted;
 use facts::Subject;
@@ -44,7 +46,7 @@ struct Difference {
 }
 
 /// # Errors
-/// Fails if the servers differ, or if any does not answer.
+/// Fails if the servers differ, if any does not answer, or if there is nothing to compare.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let (target, others) = (&args.target, &args.with.0);
     if let Some(both) = others.iter().find(|other| target.addresses().contains(other)) {
@@ -55,6 +57,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let addresses = [others, target.addresses()].concat();
     let mut clients =
         try_join_all(addresses.iter().map(|address| Client::connect(address, target.timeout()))).await?;
+    check_foreign(&mut clients, args).await?;
     let topics: BTreeSet<String> =
         try_join_all(clients.iter_mut().map(facts::topics)).await?.into_iter().flatten().collect();
     let (topic_count, namespaces) = (topics.len(), namespaces(args).await?);
@@ -77,6 +80,9 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
             differences(&mut clients, found.values().map(|one| one.subject.clone()).collect()).await?;
         again.retain(|item, _| found.contains_key(item));
         found = again;
+    }
+    if found.is_empty() && topic_count == 0 {
+        return Err(Failure::refused("neither side has a topic, so no route was compared; check the addresses, and that brokers have registered".to_owned()));
     }
     let others_disagree = |one: &Difference| differ(&one.values[..others.len()]);
     if target.format() == Format::Json {
@@ -106,6 +112,29 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     }
     let rest = if found.len() > SHOWN_MAX { ", and --json lists all differences" } else { "" };
     Err(Failure::unhealthy(format!("the nameservers differ{rest}; see `raft-namesrv docs move-from-java`")))
+}
+
+/// Fails unless each server of `--with` is outside the cluster, which always agrees with itself.
+async fn check_foreign(clients: &mut [Client], args: &Args) -> Result<(), Failure> {
+    let timeout = args.target.timeout();
+    for (address, client) in args.with.0.iter().zip(clients) {
+        let shown = BTreeMap::from_iter(client.addresses().await?);
+        let Some((id, directory)) = shown.get(NODE_ID_KEY).zip(shown.get(DIRECTORY_ID_KEY)) else { continue };
+        let own = http::any_member(&args.target).await?;
+        let members = http::cluster_at(&own.http, false, timeout).await?.nodes;
+        let Some(namesake) = members.iter().find(|member| member.id.to_string() == *id) else { continue };
+        // The other server's HTTP port is often on loopback, so it is the last resort.
+        let is_member = match &namesake.status {
+            Some(status) => status.directory_id == *directory,
+            None => http::locate(address, timeout).await?.status.cluster_id == own.status.cluster_id,
+        };
+        if is_member {
+            return Err(Failure::arguments(format!(
+                "{address} is node {id} of the cluster at --addr; give the other nameservers with --with"
+            )));
+        }
+    }
+    Ok(())
 }
 
 async fn namespaces(args: &Args) -> Result<BTreeSet<String>, Failure> {

@@ -1,7 +1,7 @@
 //! `compare`. Other clusters stand in for Java's nameservers, which `migration-test.sh` uses.
 
 use super::foreign::serve_requests;
-use super::{Broker, assert_fails, attempt, single_node, succeed};
+use super::{Broker, assert_fails, attempt, single_node, succeed, three_nodes};
 use crate::client::{Client, registration, request};
 use raft_namesrv::wire::RemotingCommand;
 use std::sync::Arc;
@@ -40,9 +40,9 @@ fn each_lasting_difference_is_reported_once() {
 #[test]
 fn passing_difference_is_ignored_but_a_missing_answer_is_not() {
     let dir = tempfile::tempdir().unwrap();
-    let ours = single_node(dir.path(), &[]);
-    let _master = Broker::master(&ours, "a", "127.0.0.1:1", &["orders"]);
-    let (address, lookups) = (ours.address, Arc::new(AtomicUsize::new(0)));
+    let [ours, theirs] = ["a", "b"].map(|name| single_node(&dir.path().join(name), &[]));
+    let _masters = [&ours, &theirs].map(|node| Broker::master(node, "a", "127.0.0.1:1", &["orders"]));
+    let (address, lookups) = (theirs.address, Arc::new(AtomicUsize::new(0)));
     let late = serve_requests(move |asked| {
         if asked.field("topic") == Some("orders") && lookups.fetch_add(1, Ordering::Relaxed) < 2 {
             return Some(RemotingCommand::request(17, 0));
@@ -54,4 +54,17 @@ fn passing_difference_is_ignored_but_a_missing_answer_is_not() {
     let mute = serve_requests(|_| Some(RemotingCommand::request(0, 0)));
     assert_fails(&ours, &format!("compare --with {late},{mute}"), 1, "no valid topicList");
     assert_fails(&ours, &format!("compare --with {}", ours.at()), 2, "on both sides");
+}
+
+#[test]
+fn comparing_nothing_does_not_pass() {
+    let dir = tempfile::tempdir().unwrap();
+    let (ours, empty) = (three_nodes(dir.path(), &[]), single_node(&dir.path().join("other"), &[]));
+    assert_fails(&ours[0], &format!("compare --with {}", empty.at()), 1, "neither side has a topic");
+    let _master = Broker::master(&ours[0], "a", "127.0.0.1:1", &["orders"]);
+    let address = ours[0].address;
+    let proxy = serve_requests(move |asked| Client::connect(address).ok()?.call(asked).ok());
+    for other in [proxy.to_string(), ours[1].at(), format!("{},{}", empty.at(), ours[2].at())] {
+        assert_fails(&ours[0], &format!("compare --with {other}"), 2, "of the cluster at --addr");
+    }
 }

@@ -4,10 +4,12 @@ use crate::embed::Error;
 use crate::embed::nameservers::{ATTEMPT_TIMEOUT, TOTAL_TIMEOUT};
 use crate::node::client::{Connection, Identity};
 use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
-use crate::remoting::protocol::remarks;
+use crate::remoting::protocol::{STALE, remarks};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::result;
 use crate::security::access::is_change;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{StreamExt, TryFutureExt};
 use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -27,6 +29,8 @@ pub(super) struct Failover {
 struct Current {
     index: usize,
     idle: Vec<Connection>,
+    /// A search that found no current node rests for as long as it took, so that dead hosts do not delay every read.
+    next_search: Option<Instant>,
 }
 
 impl Failover {
@@ -46,38 +50,75 @@ impl Failover {
             (current.index, current.idle.pop())
         };
         loop {
-            let address = &self.addresses[index];
-            let attempt = async {
-                let mut connection = match idle.take() {
-                    Some(connection) => connection,
-                    None => Connection::open_within(ATTEMPT_TIMEOUT, address, &self.identity)
-                        .await
-                        .map_err(|why| Error::Unavailable(format!("{address}: {why}")))?,
-                };
-                if let Some(check) = check {
-                    exchange(&mut connection, address, check).await?;
+            match self.attempt(index, idle.take(), check, command).await {
+                Ok((reply, connection)) => {
+                    self.keep(index, connection);
+                    return Ok(reply);
                 }
-                let reply = exchange(&mut connection, address, command).await?;
-                self.keep(index, connection);
-                Ok(reply)
-            };
-            match attempt.await {
                 Err(Error::Unavailable(_)) if Instant::now() < deadline => sleep(RETRY_DELAY).await,
-                done => return done,
+                Err(error) => return Err(error),
             }
             index = (index + 1) % self.addresses.len();
         }
     }
 
+    /// Like [`Failover::call`], but leaves a stale node if another is current.
+    pub(super) async fn read(&self, command: &RemotingCommand) -> Result<RemotingCommand, Error> {
+        let reply = self.call(None, command).await?;
+        let begun = Instant::now();
+        let Current { index: stale, next_search, .. } = *self.current.lock();
+        if !is_stale(&reply) || next_search > Some(begun) {
+            return Ok(reply);
+        }
+        let others = (0..self.addresses.len()).filter(|index| *index != stale);
+        let mut attempts: FuturesUnordered<_> = others
+            .map(|index| self.attempt(index, None, None, command).map_ok(move |done| (index, done)))
+            .collect();
+        while let Some(attempt) = attempts.next().await {
+            if let Ok((index, (reply, connection))) = attempt
+                && !is_stale(&reply)
+            {
+                self.keep(index, connection);
+                return Ok(reply);
+            }
+        }
+        self.current.lock().next_search = Some(Instant::now() + begun.elapsed());
+        Ok(reply)
+    }
+
+    async fn attempt(
+        &self,
+        index: usize,
+        idle: Option<Connection>,
+        check: Option<&RemotingCommand>,
+        command: &RemotingCommand,
+    ) -> Result<(RemotingCommand, Connection), Error> {
+        let address = &self.addresses[index];
+        let mut connection = match idle {
+            Some(connection) => connection,
+            None => Connection::open_within(ATTEMPT_TIMEOUT, address, &self.identity)
+                .await
+                .map_err(|why| Error::Unavailable(format!("{address}: {why}")))?,
+        };
+        if let Some(check) = check {
+            exchange(&mut connection, address, check).await?;
+        }
+        Ok((exchange(&mut connection, address, command).await?, connection))
+    }
+
     fn keep(&self, index: usize, connection: Connection) {
         let mut current = self.current.lock();
         if current.index != index {
-            *current = Current { index, idle: Vec::new() };
+            *current = Current { index, ..Current::default() };
         }
         if current.idle.len() < IDLE_MAX {
             current.idle.push(connection);
         }
     }
+}
+
+pub(super) fn is_stale(reply: &RemotingCommand) -> bool {
+    reply.field(STALE).is_some()
 }
 
 /// Returns [`Error::Unavailable`] only if it is safe to send the request again.

@@ -7,7 +7,7 @@ use crate::node::client::ClientCredentials;
 use crate::remoting::protocol::body::read_groups;
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request, result};
-use failover::Failover;
+use failover::{Failover, is_stale};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
@@ -36,6 +36,8 @@ pub struct Answer<T> {
     pub value: T,
     /// The revision that it was read at. A [watch](crate::Node::watch) from there has every later change.
     pub revision: u64,
+    /// Whether it may be out of date: each node that the client reached has no leader, or lags.
+    pub stale: bool,
 }
 
 impl Client {
@@ -136,9 +138,9 @@ impl Client {
         } else {
             command.with("__MIN_REVISION", &self.seen.load(Relaxed).to_string())
         };
-        let reply = self.nodes.call(None, &command).await?;
+        let reply = self.nodes.read(&command).await?;
         let value = if reply.code == result::SUCCESS { parse(&reply)? } else { T::default() };
-        Ok(Answer { value, revision: self.revision_of(&reply) })
+        Ok(Answer { value, revision: self.revision_of(&reply), stale: is_stale(&reply) })
     }
 
     async fn write(&self, command: RemotingCommand) -> Result<u64, Error> {

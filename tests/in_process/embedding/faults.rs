@@ -63,3 +63,24 @@ async fn added_nodes_vote() {
     cluster.kill(1).unwrap();
     assert_eq!(value_at(cluster.node(3).unwrap()).await.as_deref(), Some("first"));
 }
+
+#[tokio::test]
+async fn client_leaves_a_cut_off_node_or_says_that_it_cannot() {
+    let mut cluster = LocalCluster::start(3).await.unwrap();
+    let [first, second] = [1, 2].map(|id| Client::new(cluster.node(id).unwrap().address()).unwrap());
+    put(&first, "old").await;
+    let client = Client::new(cluster.namesrv_addr()).unwrap();
+    let reads = async |client: &Client, value, stale| {
+        client
+            .get_kv("n", "k")
+            .await
+            .is_ok_and(|answer| (answer.value.as_deref(), answer.stale) == (Some(value), stale))
+    };
+    until("the client reads", async || reads(&client, "old", false).await).await;
+    cluster.partition([1]).unwrap();
+    put(&second, "new").await;
+    until("the cut-off node is stale", async || reads(&first, "old", true).await).await;
+    until("the client has moved", async || reads(&client, "new", false).await).await;
+    cluster.kill(3).unwrap();
+    until("no node is current", async || reads(&client, "new", true).await).await;
+}

@@ -3,6 +3,8 @@
 use super::Error;
 use crate::node::client::{ClientCredentials, Identity};
 use crate::node::config::parse_nameservers;
+use crate::remoting::wire::{FRAME_MAX_BYTES, RemotingCommand, Serialization, encode_head};
+use bytes::BytesMut;
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -21,4 +23,16 @@ pub(super) fn parse(namesrv_addr: impl Display) -> Result<Vec<String>, Error> {
 
 pub(super) fn identity(credentials: &ClientCredentials) -> Result<Identity, Error> {
     credentials.load(|warning| tracing::warn!("{warning}")).map_err(Error::Invalid)
+}
+
+/// A node closes the connection at a frame over the limit, which would look like a failure of that node.
+pub(super) fn check_size(command: &RemotingCommand) -> Result<(), Error> {
+    let mut head = BytesMut::new();
+    encode_head(&command.head(), command.body.len(), Serialization::Json, &mut head);
+    match head.len() + command.body.len() {
+        ..=FRAME_MAX_BYTES => Ok(()),
+        bytes => {
+            Err(Error::Invalid(format!("the request has {bytes} bytes; the limit is {FRAME_MAX_BYTES}")))
+        }
+    }
 }

@@ -4,10 +4,14 @@ use super::Error;
 use super::nameservers::{self, ATTEMPT_TIMEOUT, TOTAL_TIMEOUT};
 use crate::node::client::ClientCredentials;
 use crate::node::client::broker::{Broker, Options, Phase, Topics};
-use crate::remoting::broker_requests::BrokerHeader;
+use crate::remoting::broker_requests::{BrokerHeader, TopicTable};
+use crate::remoting::protocol::registration::parse_registration;
+use crate::remoting::protocol::remarks;
 use std::fmt::{self, Display};
 use std::sync::Arc;
 use std::time::Duration;
+use storage::command::DataVersion;
+use storage::limits::BROKER_KEY_BYTES_MAX;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -55,8 +59,9 @@ impl SimulatedBroker {
     /// Adds a topic or changes its queue count, and waits like [`SimulatedBrokerBuilder::start`].
     ///
     /// # Errors
-    /// [`Error::Unavailable`]: no node acknowledged the change within 15 s. The broker keeps trying.
+    /// Those of `start`. Unless the name is invalid, the broker keeps trying.
     pub async fn set_topic(&self, topic: &str, queues: u16) -> Result<(), Error> {
+        check(&self.broker.header, &Topics::unit(topic.to_owned(), queues.into()))?;
         self.broker.change(|topics| topics.extend([(topic, queues)]));
         self.registered().await
     }
@@ -86,7 +91,10 @@ impl SimulatedBroker {
     }
 
     async fn registered(&self) -> Result<(), Error> {
-        timeout(TOTAL_TIMEOUT, self.broker.registered()).await.map_err(|_| self.failure())
+        timeout(TOTAL_TIMEOUT, self.broker.registered())
+            .await
+            .map_err(|_| self.failure())?
+            .map_err(Error::Refused)
     }
 
     fn failure(&self) -> Error {
@@ -134,7 +142,8 @@ impl SimulatedBrokerBuilder {
     /// and every other has done so or has failed.
     ///
     /// # Errors
-    /// [`Error::Invalid`], or [`Error::Unavailable`] if no node acknowledged it within 15 s.
+    /// At once, [`Error::Invalid`] for a name that no node accepts, and [`Error::Refused`] for a missing permission.
+    /// [`Error::Unavailable`] if no node acknowledged it within 15 s.
     pub async fn start(mut self, namesrv_addr: impl Display) -> Result<SimulatedBroker, Error> {
         let options = Options {
             nameservers: nameservers::parse(namesrv_addr)?,
@@ -147,11 +156,28 @@ impl SimulatedBrokerBuilder {
         if self.header.address.is_empty() {
             self.header.address = format!("{}-{}.invalid:10911", self.header.name, self.header.id);
         }
+        check(&self.header, &self.topics)?;
         let broker = Arc::new(Broker::new(self.header, self.topics, Arc::new(options)));
         let task = AbortOnDropHandle::new(tokio::spawn(Arc::clone(&broker).run()));
         let started = SimulatedBroker { broker, task };
         started.registered().await?;
         Ok(started)
+    }
+}
+
+/// Applies a node's checks in advance, because its refusal has the same code as an error that passes.
+fn check(header: &BrokerHeader, topics: &Topics) -> Result<(), Error> {
+    let table = TopicTable::new(DataVersion::default(), topics.iter().map(|(name, queues)| (name, *queues)));
+    let command = header.register(&header.address, &table);
+    nameservers::check_size(&command)?;
+    parse_registration(&command).map_err(|reply| Error::Invalid(reply.remark.unwrap_or_default().into()))?;
+    match header.cluster.len() + header.address.len() {
+        ..=BROKER_KEY_BYTES_MAX => Ok(()),
+        bytes => Err(Error::Invalid(remarks::too_many_bytes(
+            "the cluster and the address",
+            bytes,
+            BROKER_KEY_BYTES_MAX,
+        ))),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Sends a request to one node after another, until one can answer it.
 
 use crate::embed::Error;
-use crate::embed::nameservers::{ATTEMPT_TIMEOUT, TOTAL_TIMEOUT};
+use crate::embed::nameservers::{ATTEMPT_TIMEOUT, TOTAL_TIMEOUT, check_size};
 use crate::node::client::{Connection, Identity};
 use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
 use crate::remoting::protocol::{STALE, remarks};
@@ -44,6 +44,7 @@ impl Failover {
         check: Option<&RemotingCommand>,
         command: &RemotingCommand,
     ) -> Result<RemotingCommand, Error> {
+        check_size(command)?;
         let deadline = Instant::now() + TOTAL_TIMEOUT;
         let (mut index, mut idle) = {
             let mut current = self.current.lock();

@@ -19,7 +19,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 ///
 /// # Errors
 /// A request fails with [`Error::Unavailable`] after it has tried the nodes for 15 s, or at once with
-/// [`Error::Refused`]. A write that may have arrived is not repeated, and fails with [`Error::OutcomeUnknown`].
+/// [`Error::Refused`] or [`Error::Invalid`]. A write that may have arrived is not repeated, and
+/// fails with [`Error::OutcomeUnknown`].
 #[derive(Clone)]
 pub struct Client {
     nodes: Arc<Failover>,

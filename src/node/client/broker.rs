@@ -2,6 +2,7 @@
 
 use super::{Connection, Identity, within};
 use crate::remoting::broker_requests::{BrokerHeader, TopicTable};
+use crate::remoting::protocol::remarks;
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::result;
 use futures_util::future::join_all;
@@ -69,6 +70,8 @@ pub(crate) struct Progress {
     /// The latest change that each nameserver has acknowledged or failed at.
     tried: BTreeMap<String, u64>,
     pub(crate) last_failure: String,
+    /// The nameservers that refused the last request for a reason that does not pass, each with that reason.
+    refusals: BTreeMap<String, String>,
 }
 
 pub(crate) struct Broker {
@@ -99,21 +102,29 @@ impl Broker {
                 state.phase = phase;
             }
         });
-        self.progress.send_modify(|progress| progress.acknowledged = None);
+        self.progress.send_modify(|progress| {
+            progress.acknowledged = None;
+            progress.refusals.clear();
+        });
     }
 
     pub(crate) fn progress(&self) -> watch::Ref<'_, Progress> {
         self.progress.borrow()
     }
 
-    /// Waits until one nameserver has the present topics, and every other has them or has failed.
-    pub(crate) async fn registered(&self) {
+    /// Waits until one nameserver has the present topics, and every other has them or has failed. Fails if all have
+    /// failed, and one has refused.
+    pub(crate) async fn registered(&self) -> Result<(), String> {
         let change = self.state.borrow().change;
         let is_done = |progress: &Progress| {
             let tried = progress.tried.values().filter(|tried| **tried >= change).count();
-            progress.acknowledged >= Some(change) && tried == self.options.nameservers.len()
+            (progress.acknowledged >= Some(change) || !progress.refusals.is_empty())
+                && tried == self.options.nameservers.len()
         };
-        drop(self.progress.subscribe().wait_for(is_done).await);
+        let mut progress = self.progress.subscribe();
+        let done = progress.wait_for(is_done).await.map_err(|error| error.to_string())?;
+        let refusal = done.refusals.iter().next().filter(|_| done.acknowledged < Some(change));
+        refusal.map_or(Ok(()), |(address, why)| Err(format!("{address}: {why}")))
     }
 
     /// Runs until [`Phase::Leaving`]. Returns whether a nameserver acknowledged the unregistration.
@@ -158,7 +169,7 @@ impl Broker {
                 Phase::Hung => {}
                 Phase::Leaving => {
                     return self
-                        .call(&mut connection, self.header.unregister())
+                        .call(&mut connection, address, self.header.unregister())
                         .await
                         .map(|()| Phase::Leaving);
                 }
@@ -184,7 +195,7 @@ impl Broker {
         if let Some(ms) = self.options.broker_timeout_ms {
             command = command.with("heartbeatTimeoutMillis", &ms.to_string());
         }
-        let result = self.call(connection, command).await;
+        let result = self.call(connection, address, command).await;
         (self.options.on_registration)(result.is_ok());
         self.progress.send_modify(|progress| {
             progress.tried.insert(address.to_owned(), state.change);
@@ -195,11 +206,20 @@ impl Broker {
         result
     }
 
-    async fn call(&self, connection: &mut Connection, command: RemotingCommand) -> Result<(), String> {
+    async fn call(
+        &self,
+        connection: &mut Connection,
+        address: &str,
+        command: RemotingCommand,
+    ) -> Result<(), String> {
         let reply = connection.call_within(self.options.timeout, command).await?;
-        match reply.code {
-            result::SUCCESS => Ok(()),
-            code => Err(format!("code {code}: {}", reply.remark.unwrap_or_default().trim())),
-        }
+        let remark = reply.remark.as_deref().unwrap_or_default().trim();
+        let why = || format!("code {}: {remark}", reply.code);
+        let is_refused = reply.code == result::NO_PERMISSION || remark == remarks::REGISTER_BROKER_FAILED;
+        self.progress.send_modify(|progress| {
+            progress.refusals.remove(address);
+            progress.refusals.extend(is_refused.then(|| (address.to_owned(), why())));
+        });
+        if reply.code == result::SUCCESS { Ok(()) } else { Err(why()) }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::await_event;
 use crate::nodes::until;
-use raft_namesrv::{Error, Event, LocalCluster, SimulatedBroker};
+use raft_namesrv::{Client, Error, Event, LocalCluster, SimulatedBroker};
 use std::time::Duration;
 
 #[tokio::test]
@@ -72,4 +72,34 @@ async fn hangs_until_it_expires_and_resumes() {
     assert!(node.route("orders").await.unwrap().is_some());
     broker.hang();
     broker.unregister().await.unwrap();
+}
+
+#[tokio::test]
+async fn request_that_cannot_succeed_fails_with_its_reason() {
+    let cluster = LocalCluster::start(1).await.unwrap();
+    let (valid, long) = (SimulatedBroker::builder("a"), "x".repeat(5000));
+    for (builder, reason) in [
+        (SimulatedBroker::builder(""), "brokerName"),
+        (valid.clone().cluster(""), "clusterName"),
+        (valid.clone().cluster(&long), "the limit is"),
+        (valid.clone().topic(&long, 1), "the limit is"),
+    ] {
+        let error = builder.start(cluster.namesrv_addr()).await.unwrap_err();
+        assert!(matches!(&error, Error::Invalid(why) if why.contains(reason)), "{error}");
+    }
+    let broker = valid.start(cluster.namesrv_addr()).await.unwrap();
+    assert!(matches!(broker.set_topic(&long, 1).await, Err(Error::Invalid(_))));
+    broker.set_topic("orders", 1).await.unwrap();
+
+    let (client, huge) = (Client::new(cluster.namesrv_addr()).unwrap(), "x".repeat(17 << 20));
+    assert!(matches!(client.route(&huge).await, Err(Error::Invalid(_))));
+    assert!(matches!(client.put_kv("n", "k", &huge).await, Err(Error::Invalid(_))));
+}
+
+#[tokio::test]
+async fn broker_without_permission_is_refused() {
+    let cluster =
+        LocalCluster::start_with(1, |node| node.set("writeNetworks", "192.0.2.0/24")).await.unwrap();
+    let error = SimulatedBroker::builder("a").start(cluster.namesrv_addr()).await.unwrap_err();
+    assert!(matches!(&error, Error::Refused(why) if why.contains("code 16")), "{error}");
 }

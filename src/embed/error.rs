@@ -6,7 +6,7 @@ use crate::node::RunError;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The settings, the credentials or the data directory are invalid.
+    /// The settings, the credentials, the data directory or an argument are invalid.
     #[error("{0}")]
     Invalid(String),
     /// A port cannot be used.
@@ -33,6 +33,10 @@ pub enum Error {
     /// The change may have been applied, or may be applied later.
     #[error("{0}; the change may have been applied, so check before you repeat it")]
     OutcomeUnknown(String),
+    /// What was awaited has not happened in time.
+    #[error("{0}")]
+    #[non_exhaustive]
+    TimedOut(String),
 }
 
 impl From<RunError> for Error {

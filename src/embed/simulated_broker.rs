@@ -1,7 +1,8 @@
 //! A broker for tests, which needs no Java.
 
-use super::Error;
 use super::nameservers::{self, ATTEMPT_TIMEOUT, TOTAL_TIMEOUT};
+use super::node::POLL_INTERVAL;
+use super::{Client, Error};
 use crate::node::client::ClientCredentials;
 use crate::node::client::broker::{Broker, Options, Phase, Topics};
 use crate::remoting::broker_requests::{BrokerHeader, TopicTable};
@@ -12,11 +13,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use storage::command::DataVersion;
 use storage::limits::BROKER_KEY_BYTES_MAX;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 /// Java's `registerNameServerPeriod`.
 const PERIOD: Duration = Duration::from_secs(30);
+const SYSTEM_TOPIC: &str = "SELF_TEST_TOPIC";
 
 /// Registers topics and sends heartbeats like a RocketMQ broker, but stores no messages. It also has two of a
 /// real broker's system topics: `SELF_TEST_TOPIC`, and one with its own name.
@@ -25,6 +27,7 @@ const PERIOD: Duration = Duration::from_secs(30);
 pub struct SimulatedBroker {
     broker: Arc<Broker>,
     task: AbortOnDropHandle<bool>,
+    client: Client,
 }
 
 /// A broker that has not started yet. [`SimulatedBroker::builder`] returns one.
@@ -44,7 +47,7 @@ impl SimulatedBroker {
         SimulatedBrokerBuilder {
             header: BrokerHeader { cluster, name: name.to_owned(), address: String::new(), id: 0 },
             // With only one topic, a registration would count as an update.
-            topics: [(name, 1_u64), ("SELF_TEST_TOPIC", 1)].into_iter().collect(),
+            topics: [(name, 1_u64), (SYSTEM_TOPIC, 1)].into_iter().collect(),
             credentials: ClientCredentials::default(),
             timeout: None,
         }
@@ -64,6 +67,35 @@ impl SimulatedBroker {
         check(&self.broker.header, &Topics::unit(topic.to_owned(), queues.into()))?;
         self.broker.change(|topics| topics.extend([(topic, queues)]));
         self.registered().await
+    }
+
+    /// Removes a topic from this broker. Routes follow the master, so a master waits until the route no longer has
+    /// its queues.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] for a system topic, or those of [`Self::set_topic`].
+    pub async fn remove_topic(&self, topic: &str) -> Result<(), Error> {
+        let BrokerHeader { name, cluster, id, .. } = &self.broker.header;
+        if [name, cluster, SYSTEM_TOPIC].contains(&topic) {
+            return Err(Error::Invalid(format!("{topic} is a system topic, which a broker cannot remove")));
+        }
+        // The nodes drop a topic only once several registrations have left it out.
+        let removed = async {
+            loop {
+                self.broker.change(|topics| *topics = topics.without(topic));
+                self.registered().await?;
+                let route = self.client.route(topic).await?.value;
+                if *id != 0
+                    || route.is_none_or(|route| route.queues.iter().all(|queues| queues.broker != *name))
+                {
+                    return Ok(());
+                }
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        let removed = timeout(TOTAL_TIMEOUT, removed).await;
+        removed
+            .map_err(|_| Error::Unavailable(format!("no node has confirmed that {topic} has left {name}")))?
     }
 
     /// Stops sending but keeps its connections open, as in a long garbage collection. It has no port that nodes could
@@ -145,8 +177,9 @@ impl SimulatedBrokerBuilder {
     /// At once, [`Error::Invalid`] for a name that no node accepts, and [`Error::Refused`] for a missing permission.
     /// [`Error::Unavailable`] if no node acknowledged it within 15 s.
     pub async fn start(mut self, namesrv_addr: impl Display) -> Result<SimulatedBroker, Error> {
+        let client = Client::with_credentials(&namesrv_addr, &self.credentials)?.linearizable();
         let options = Options {
-            nameservers: nameservers::parse(namesrv_addr)?,
+            nameservers: nameservers::parse(&namesrv_addr)?,
             identity: nameservers::identity(&self.credentials)?,
             timeout: ATTEMPT_TIMEOUT,
             period: PERIOD,
@@ -159,7 +192,7 @@ impl SimulatedBrokerBuilder {
         check(&self.header, &self.topics)?;
         let broker = Arc::new(Broker::new(self.header, self.topics, Arc::new(options)));
         let task = AbortOnDropHandle::new(tokio::spawn(Arc::clone(&broker).run()));
-        let started = SimulatedBroker { broker, task };
+        let started = SimulatedBroker { broker, task, client };
         started.registered().await?;
         Ok(started)
     }

@@ -2,6 +2,7 @@
 
 mod failover;
 
+use super::node::POLL_INTERVAL;
 use super::{BrokerGroup, Error, Route, nameservers};
 use crate::node::client::ClientCredentials;
 use crate::remoting::protocol::body::read_groups;
@@ -13,6 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
 
 /// A client of a cluster, in this process or elsewhere. An answer includes everything that this client or one
 /// of its clones has read or written before, even after it has moved to another node.
@@ -67,6 +70,33 @@ impl Client {
         let lookup = command(request::GET_ROUTEINFO_BY_TOPIC).with("topic", topic);
         self.read(lookup.with("acceptStandardJsonOnly", "true"), |reply| Route::parse(&reply.body).map(Some))
             .await
+    }
+
+    /// Looks up a topic until its route, or `None` for a missing topic, meets a condition. Returns that answer.
+    ///
+    /// # Errors
+    /// After `limit`, [`Error::TimedOut`] with the last answer. A refusal ends the wait at once.
+    pub async fn wait_for_route(
+        &self,
+        topic: &str,
+        limit: Duration,
+        mut condition: impl FnMut(Option<&Route>) -> bool,
+    ) -> Result<Answer<Option<Route>>, Error> {
+        let mut last = "no node has answered".to_owned();
+        let met = async {
+            loop {
+                last = match self.route(topic).await {
+                    Ok(answer) if !condition(answer.value.as_ref()) => format!("the last was {answer:?}"),
+                    Err(Error::Unavailable(why)) => why,
+                    done => return done,
+                };
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        let met = timeout(limit, met).await;
+        met.map_err(|_| {
+            Error::TimedOut(format!("no route of {topic} met the condition within {limit:?}; {last}"))
+        })?
     }
 
     /// Lists the topics.

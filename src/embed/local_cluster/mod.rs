@@ -112,11 +112,7 @@ impl LocalCluster {
     /// A node has failed, or is not ready after a minute.
     pub async fn ready(&self) -> Result<(), Error> {
         for node in self.nodes() {
-            let Ok(result) = timeout(WAIT_MAX, node.ready()).await else {
-                let why = node.status().await.not_ready_because;
-                return Err(Error::Unavailable(format!("node {} is not ready: {why}", node.id())));
-            };
-            result?;
+            await_ready(node).await?;
         }
         Ok(())
     }
@@ -153,15 +149,28 @@ impl LocalCluster {
         self.members.get_mut(&id).ok_or_else(|| unknown(id))?.stop().await
     }
 
-    /// Restarts a node, stopping it first if it is running. Does not wait until it is
-    /// [ready](LocalCluster::ready), because that may require other nodes.
+    /// Restarts a node, stopping it first if it is running. Waits until it is ready if a majority runs on its
+    /// side of any partition. It does not wait if the program has set `members`, and so controls the links.
     ///
     /// # Errors
-    /// There is no such id, or the node does not start.
+    /// There is no such id, or the node does not start or is not ready after a minute.
     pub async fn restart(&mut self, id: u64) -> Result<(), Error> {
         let member = self.members.get_mut(&id).ok_or_else(|| unknown(id))?;
         member.stop().await?;
-        member.start(&self.directory, &self.partition).await
+        member.start(&self.directory, &self.partition).await?;
+        if self.reaches_majority(id) {
+            await_ready(self.node(id).ok_or(Error::Stopped)?).await
+        } else {
+            Ok(())
+        }
+    }
+
+    fn reaches_majority(&self, id: u64) -> bool {
+        let side = |member: &Member| self.partition.has(&member.peer_address().to_string());
+        let own = self.members.get(&id).filter(|member| !member.has_member_list).map(side);
+        let reached =
+            self.members.values().filter(|member| member.node.is_some() && Some(side(member)) == own);
+        2 * reached.count() > self.members.len()
     }
 
     /// Ends a node like SIGKILL: it hands nothing over and finishes no request. Blocks until its files are
@@ -245,6 +254,14 @@ impl LocalCluster {
     pub async fn shutdown(mut self) -> Result<(), Error> {
         join_all(self.members.values_mut().map(Member::stop)).await.into_iter().collect()
     }
+}
+
+async fn await_ready(node: &Node) -> Result<(), Error> {
+    let Ok(result) = timeout(WAIT_MAX, node.ready()).await else {
+        let why = node.status().await.not_ready_because;
+        return Err(Error::Unavailable(format!("node {} is not ready: {why}", node.id())));
+    };
+    result
 }
 
 fn unknown(id: u64) -> Error {

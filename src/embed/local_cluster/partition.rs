@@ -28,6 +28,11 @@ impl Partition {
         before.waiting.into_iter().for_each(Waker::wake);
     }
 
+    /// Returns whether this peer address is on the side that was set.
+    pub(super) fn has(&self, address: &str) -> bool {
+        self.0.lock().side.contains(address)
+    }
+
     /// Wraps the network of the node with the peer address `own`.
     pub(super) fn wrap(self, own: String, inner: Arc<dyn PeerNetwork>) -> Arc<dyn PeerNetwork> {
         Arc::new(Network { partition: self, own, inner })

@@ -84,3 +84,15 @@ async fn client_leaves_a_cut_off_node_or_says_that_it_cannot() {
     cluster.kill(3).unwrap();
     until("no node is current", async || reads(&client, "new", true).await).await;
 }
+
+#[tokio::test]
+async fn restart_waits_only_for_a_node_that_can_become_ready() {
+    let mut cluster = LocalCluster::start(3).await.unwrap();
+    (1..=3).for_each(|id| cluster.kill(id).unwrap());
+    cluster.restart(1).await.unwrap();
+    cluster.partition([2]).unwrap();
+    cluster.restart(2).await.unwrap();
+    assert!(!cluster.nodes().any(Node::is_ready));
+    cluster.restart(3).await.unwrap();
+    assert!(cluster.node(3).unwrap().is_ready());
+}

@@ -1,7 +1,7 @@
 //! The library's simulated broker.
 
 use super::await_event;
-use crate::nodes::until;
+use crate::nodes::{PATIENCE, until};
 use raft_namesrv::{Client, Error, Event, LocalCluster, SimulatedBroker};
 use std::time::Duration;
 
@@ -102,4 +102,23 @@ async fn broker_without_permission_is_refused() {
         LocalCluster::start_with(1, |node| node.set("writeNetworks", "192.0.2.0/24")).await.unwrap();
     let error = SimulatedBroker::builder("a").start(cluster.namesrv_addr()).await.unwrap_err();
     assert!(matches!(&error, Error::Refused(why) if why.contains("code 16")), "{error}");
+}
+
+#[tokio::test]
+async fn removes_a_topic_from_itself_only() {
+    let cluster = LocalCluster::start(3).await.unwrap();
+    let client = Client::new(cluster.namesrv_addr()).unwrap().linearizable();
+    let start = |name| SimulatedBroker::builder(name).topic("orders", 8).start(cluster.namesrv_addr());
+    let (a, b) = tokio::try_join!(start("a"), start("b")).unwrap();
+    assert!(matches!(a.remove_topic("a").await, Err(Error::Invalid(_))));
+    a.remove_topic("never").await.unwrap();
+    a.remove_topic("orders").await.unwrap();
+    let route = client.route("orders").await.unwrap().value.unwrap();
+    assert!(route.queues.iter().map(|queues| &queues.broker).eq(["b"]));
+
+    let gone = |limit| client.wait_for_route("orders", limit, |route| route.is_none());
+    assert!(matches!(gone(Duration::from_millis(100)).await, Err(Error::TimedOut { .. })));
+    assert_eq!(tokio::try_join!(gone(PATIENCE), b.remove_topic("orders")).unwrap().0.value, None);
+    a.set_topic("orders", 2).await.unwrap();
+    client.wait_for_route("orders", PATIENCE, |route| route.is_some()).await.unwrap();
 }

@@ -76,7 +76,7 @@ is_stripped() { ! readelf --section-headers "$1" | grep -E '\.(symtab|debug_)'; 
 
 has_a_man_page_per_command() {
   local command commands
-  commands=$("$1/bin/raft-namesrv" --help | sed -n '/^Commands:/,/^$/s/^  \([a-z]\+\) .*/\1/p' | grep -vx help) || return
+  commands=$("$1/bin/raft-namesrv" --help | sed -n '/^Commands.*:$/,/^$/s/^  \([a-z]\+\) .*/\1/p' | grep -vx help) || return
   for command in $commands; do
     grep -H '^\.TH' "$1/share/man/man1/raft-namesrv-$command.1" || return
   done

@@ -1,6 +1,7 @@
 //! What the help of every command has in common: examples, and one heading for the connection flags.
 
 pub(super) mod examples;
+pub(super) mod groups;
 
 use clap::{Arg, Command};
 use std::fmt::Write;
@@ -10,6 +11,15 @@ pub(super) const CONNECTION_HEADING: &str = "Connection options";
 /// The connection flags that each command declares itself. The global ones, from [`super::identity`], follow
 /// them under the same heading.
 pub(super) const ADDRESS_FLAGS: [&str; 3] = ["addr", "http", "timeout-ms"];
+
+/// Hides the global flags from the help of the commands that accept them but have no use for them.
+pub(super) fn without_unused_credentials(program: Command) -> Command {
+    const OFFLINE: [&str; 8] = ["dev", "token", "restore", "recover", "verify", "docs", "completions", "man"];
+    let hidden: Vec<Arg> = program.get_arguments().map(|arg| arg.clone().hide(true)).collect();
+    program.mut_subcommands(|command| {
+        if OFFLINE.contains(&command.get_name()) { command.args(&hidden) } else { command }
+    })
+}
 
 /// Moves the connection flags of a command and its subcommands under their heading.
 pub(super) fn with_headings(command: Command) -> Command {

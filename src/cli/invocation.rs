@@ -77,6 +77,7 @@ fn parse_with(mut arguments: Vec<OsString>, client_variables: bool) -> Result<Cl
     if !client_variables {
         command = command.mut_args(|arg| arg.env(None));
     }
+    command = help::groups::with_groups(help::without_unused_credentials(command));
     let is_drop_in = is_named(&arguments, DROP_IN_NAME);
     if is_drop_in {
         arguments.insert(1, "serve".into());

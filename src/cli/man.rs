@@ -16,7 +16,8 @@ pub(super) struct Args {
 
 pub(super) fn run(args: &Args, cli: clap::Command) -> Result<(), Failure> {
     let directory = &args.directory;
-    let mut program = help::with_headings(cli).disable_help_subcommand(true);
+    let mut program =
+        help::with_headings(help::without_unused_credentials(cli)).disable_help_subcommand(true);
     program.build();
     std::fs::create_dir_all(directory).and_then(|()| write_pages(&program, &[], directory)).map_err(|error| {
         let directory = directory.display();

@@ -16,7 +16,7 @@ fn commands_and_flags_are_kept() {
     for (command, name) in list.names.without(&observed).iter() {
         if is_accepted(command, name) {
             observed.add(command, name);
-            if !name.starts_with('-') {
+            if !name.starts_with('-') && name != "help" {
                 read_help(&format!("{command} {name}"), &mut observed);
             }
         }
@@ -30,8 +30,19 @@ fn arguments(command: &str) -> &str {
 
 /// Whether the parser recognizes a flag or subcommand. `--help` keeps the command from running.
 fn is_accepted(command: &str, name: &str) -> bool {
+    // A global flag that a command hides has the variable that the program's help shows.
+    if let Some((flag, variable)) = name.split_once("=$") {
+        let is_global = |entry: &String| {
+            entry.starts_with(&format!("{flag} ")) && entry.contains(&format!("[env: {variable}="))
+        };
+        return is_accepted(command, flag)
+            && entries(&stdout("--help"), "Connection options:").iter().any(is_global);
+    }
     if name.contains('=') {
         return false;
+    }
+    if name == "help" {
+        return run(&format!("{} help", arguments(command))).status.success();
     }
     let output = run(&format!("{} {name} --help", arguments(command)));
     if name.starts_with('-') {
@@ -45,7 +56,8 @@ fn is_accepted(command: &str, name: &str) -> bool {
 /// Records the names in a command's help, and recurses into its subcommands.
 fn read_help(command: &str, observed: &mut Names) {
     let help = stdout(&format!("{} --help", arguments(command)));
-    for entry in entries(&help, "Commands:") {
+    let groups = help.lines().filter(|line| line.starts_with("Commands"));
+    for entry in groups.flat_map(|heading| entries(&help, heading)) {
         let name = entry.split(' ').next().unwrap();
         observed.add(command, name);
         if name != "help" {

@@ -68,7 +68,9 @@ impl Help {
         let mut help = Self::default();
         for block in String::from_utf8(output.stdout).unwrap().trim().split("\n\n") {
             match block.split_once(":\n") {
-                Some(("Commands", lines)) => help.commands = parse_rows(lines),
+                Some((heading, lines)) if heading.starts_with("Commands") => {
+                    help.commands.extend(parse_rows(lines))
+                }
                 Some(("Arguments" | "Options", lines)) => help.options.extend(parse_rows(lines)),
                 Some(("Connection options", lines)) => help.connection_options = parse_rows(lines),
                 Some(("Examples", lines)) => help.examples = trimmed_lines(lines),
@@ -164,6 +166,13 @@ fn man_pages_have_the_examples_and_the_connection_heading() {
     assert!(connection_options.contains("--addr") && connection_options.contains("--token-file"), "{put}");
     assert!(page("raft-namesrv.1").contains(".SH SUBCOMMANDS"));
     assert!(page("raft-namesrv-serve.1").contains("listenPort"));
+}
+
+#[test]
+fn only_commands_that_connect_list_credentials() {
+    for (command, is_listed) in [("dev", false), ("verify", false), ("status", true), ("serve", true)] {
+        assert_eq!(stdout_of(&[command, "--tls", "--help"]).contains("--cacert"), is_listed, "{command}");
+    }
 }
 
 #[test]

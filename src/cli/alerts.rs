@@ -20,6 +20,8 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Action {
+    #[command(hide = true)]
+    List(Target),
     /// Acknowledge an alert: it is still listed, but no longer makes the cluster unhealthy
     Ack {
         /// Alert key, as listed by `alerts`
@@ -27,6 +29,8 @@ enum Action {
         /// How long the acknowledgment lasts, such as 30m or 2d
         #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = super::arguments::whole_seconds)]
         time: Duration,
+        #[arg(long, hide = true, conflicts_with = "time")]
+        undo: bool,
         #[command(flatten)]
         target: Target,
     },
@@ -45,16 +49,9 @@ enum Action {
 /// Fails if no node responds, an alert is unacknowledged, or the change is rejected.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     match &args.action {
-        None => {
-            let survey = Survey::take(&args.target, false).await?;
-            match args.target.format() {
-                Format::Json => output::json(&survey.cluster.alerts)?,
-                Format::Text if survey.cluster.alerts.is_empty() => output::line("no alerts")?,
-                Format::Text => print(&survey.cluster.alerts)?,
-            }
-            survey.result(|_| true)
-        }
-        Some(Action::Ack { key, time, target }) => {
+        None => list(&args.target).await,
+        Some(Action::List(target)) => list(target).await,
+        Some(Action::Ack { key, time, target, undo: false }) => {
             if Survey::take(target, false).await?.cluster.alerts.iter().all(|alert| alert.key != *key) {
                 return Err(Failure::refused(format!(
                     "there is no alert {key}; run `raft-namesrv alerts` to list them"
@@ -62,7 +59,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
             }
             acknowledge(key, time.as_secs(), target).await
         }
-        Some(Action::Unack { key, target }) => {
+        Some(Action::Unack { key, target } | Action::Ack { key, target, undo: true, .. }) => {
             let nodes = Survey::take(target, false).await?.cluster.nodes;
             let keys = || nodes.iter().flat_map(|node| &node.status).flat_map(|s| s.acknowledged.keys());
             if let Some(mistake) = near_miss(key, keys()) {
@@ -71,6 +68,16 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
             acknowledge(key, 0, target).await
         }
     }
+}
+
+async fn list(target: &Target) -> Result<(), Failure> {
+    let survey = Survey::take(target, false).await?;
+    match target.format() {
+        Format::Json => output::json(&survey.cluster.alerts)?,
+        Format::Text if survey.cluster.alerts.is_empty() => output::line("no alerts")?,
+        Format::Text => print(&survey.cluster.alerts)?,
+    }
+    survey.result(|_| true)
 }
 
 async fn acknowledge(key: &str, seconds: u64, target: &Target) -> Result<(), Failure> {

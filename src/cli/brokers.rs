@@ -34,6 +34,12 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Action {
+    #[command(hide = true)]
+    List {
+        /// List only this RocketMQ cluster
+        #[arg(long, value_name = "NAME")]
+        cluster: Option<String>,
+    },
     /// Keep producers away from a broker name until `undrain`; consumers still read from it
     Drain {
         /// Broker name
@@ -50,6 +56,8 @@ enum Action {
         /// The broker will not return, so also wait for its delayed, timer, transactional and unsubscribed messages
         #[arg(long, requires = "wait")]
         retire: bool,
+        #[arg(long, hide = true, conflicts_with_all = ["force", "reason", "wait", "retire"])]
+        undo: bool,
         #[command(flatten)]
         mode: Mode,
     },
@@ -83,12 +91,15 @@ enum Action {
 /// # Errors
 /// Fails if no node responds, or the change is rejected.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
-    let Some(action) = &args.action else { return list(args).await };
-    if args.cluster.is_some() {
+    let Some(action) = &args.action else { return list(args.cluster.as_deref(), &args.target).await };
+    if args.cluster.is_some() && !matches!(action, Action::List { cluster: None }) {
         return Err(Failure::arguments("--cluster only filters the list of brokers; remove it".to_owned()));
     }
     let (operation, mode) = match action {
-        Action::Drain { name, force, reason, wait, retire, mode } => {
+        Action::List { cluster } => {
+            return list(cluster.as_deref().or(args.cluster.as_deref()), &args.target).await;
+        }
+        Action::Drain { name, force, reason, wait, retire, mode, undo: false } => {
             let drain = Operation {
                 force: *force,
                 reason: reason.as_deref().map(Into::into),
@@ -99,19 +110,20 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
             }
             (drain, mode)
         }
-        Action::Undrain { name, mode } => (Operation::new(Verb::Undrain, Some(name)), mode),
+        Action::Undrain { name, mode } | Action::Drain { name, mode, undo: true, .. } => {
+            (Operation::new(Verb::Undrain, Some(name)), mode)
+        }
         Action::Evict { broker, mode } => (Operation::new(Verb::Evict, Some(broker)), mode),
         Action::Release { broker, mode } => (Operation::new(Verb::Release, broker.as_deref()), mode),
     };
     operate::run(operation, *mode, &args.target).await
 }
 
-async fn list(args: &Args) -> Result<(), Failure> {
-    let target = &args.target;
-    let is_selected = |cluster: Option<&str>| args.cluster.is_none() || args.cluster.as_deref() == cluster;
+async fn list(selected: Option<&str>, target: &Target) -> Result<(), Failure> {
+    let is_selected = |cluster: Option<&str>| selected.is_none() || selected == cluster;
     let (http, mut brokers): (_, Vec<MarkedBroker>) =
         http::table_and_source(target, "/api/v1/brokers").await?;
-    if let Some(cluster) = &args.cluster
+    if let Some(cluster) = selected
         && brokers.iter().all(|broker| broker.process.cluster != *cluster)
     {
         let hint = hint(cluster, brokers.iter().map(|broker| &broker.process.cluster));

@@ -78,6 +78,9 @@ pub(super) fn run(args: &Args) -> Result<(), Failure> {
     let wanted = ALIASES.iter().find(|(alias, _)| *alias == wanted).map_or(wanted, |(_, page)| *page);
     let Some(page) = PAGES.iter().find(|page| name(page.path) == wanted) else {
         let names: Vec<_> = PAGES.iter().map(|page| name(page.path)).collect();
+        if wanted == "list" {
+            return Ok(output::text(&names.join("\n"))?);
+        }
         let names = names.join(", ");
         return Err(Failure::arguments(format!("unknown page; choose one of: {names}")));
     };

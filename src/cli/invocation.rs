@@ -1,6 +1,7 @@
 //! Parses the process's arguments and environment into a command.
 
 use super::{Cli, Command, failure, help, output, serve};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, CommandFactory, FromArgMatches};
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
@@ -83,7 +84,7 @@ fn parse_with(mut arguments: Vec<OsString>, client_variables: bool) -> Result<Cl
         arguments.insert(1, "serve".into());
         command = command.mut_subcommand("serve", with_java_options);
     }
-    let matches = command.try_get_matches_from(arguments)?;
+    let matches = command.try_get_matches_from(arguments).map_err(with_tip)?;
     failure::COMMAND.get_or_init(|| matches.subcommand_name().unwrap_or_default().to_owned());
     let mut cli = Cli::from_arg_matches(&matches)?;
     if let (true, Command::Serve(args)) = (is_drop_in, &mut cli.command) {
@@ -93,6 +94,17 @@ fn parse_with(mut arguments: Vec<OsString>, client_variables: bool) -> Result<Cl
         }
     }
     Ok(cli)
+}
+
+/// Nodes and brokers are both drained, by different commands.
+fn with_tip(mut error: clap::Error) -> clap::Error {
+    const TIP: &str = "`drain` is for a node; for a broker, use `raft-namesrv brokers drain NAME`";
+    let usage = error.get(ContextKind::Usage).map(ToString::to_string).unwrap_or_default();
+    // "Usage: PROGRAM COMMAND"
+    if error.kind() == ErrorKind::UnknownArgument && usage.split(' ').nth(2) == Some("drain") {
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![TIP.into()]));
+    }
+    error
 }
 
 fn with_java_options(serve: clap::Command) -> clap::Command {

@@ -24,6 +24,7 @@ pub(crate) struct Args {
 #[derive(Debug, Subcommand)]
 enum Action {
     /// Show all settings or one, including any differences between the addresses
+    #[command(alias = "list")]
     Get {
         /// Show only this key [default: all]
         key: Option<String>,

@@ -7,6 +7,7 @@ use super::{Failure, output, output::Format};
 use crate::namesrv::operations::{Operation, Verb};
 use crate::remoting::wire::codes::request;
 use serde::Deserialize;
+use std::time::Duration;
 
 /// Flags of `topics`.
 #[derive(Debug, clap::Args)]
@@ -23,6 +24,12 @@ pub(crate) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
+    #[command(hide = true)]
+    List {
+        /// List only this RocketMQ cluster
+        #[arg(long, value_name = "NAME")]
+        cluster: Option<String>,
+    },
     /// Delete a topic's route; a broker that still has the topic registers it again
     Delete {
         /// Topic name
@@ -46,28 +53,35 @@ struct TopicList {
 /// # Errors
 /// Fails if no address responds, one has topic listing disabled, the lists differ, or the deletion is rejected.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
-    let Some(Action::Delete { topic, cluster, mode }) = &args.action else { return compare(args).await };
+    let after = args
+        .action
+        .as_ref()
+        .and_then(|(Action::List { cluster } | Action::Delete { cluster, .. })| cluster.as_deref());
     // Ignoring a `--cluster` before the subcommand would delete the topic everywhere.
-    let cluster = match (args.cluster.as_deref(), cluster.as_deref()) {
+    let cluster = match (args.cluster.as_deref(), after) {
         (Some(before), Some(after)) if before != after => {
             return Err(Failure::arguments("--cluster is given twice; remove one".to_owned()));
         }
-        (before, after) => before.or(after).map(Into::into),
+        (before, after) => before.or(after),
     };
+    let Some(Action::Delete { topic, mode, .. }) = &args.action else {
+        return compare(cluster, &args.target).await;
+    };
+    let cluster = cluster.map(Into::into);
     operate::run(Operation { cluster, ..Operation::new(Verb::DeleteTopic, Some(topic)) }, *mode, &args.target)
         .await
 }
 
 /// Fetches the topics from each address and compares the lists.
-async fn compare(args: &Args) -> Result<(), Failure> {
-    let all = args.target.each(async |address| list(address, args).await).await;
+async fn compare(cluster: Option<&str>, target: &Target) -> Result<(), Failure> {
+    let all = target.each(async |address| list(address, cluster, target.timeout()).await).await;
     let Some((first_address, first)) = all.responses.first() else { return all.result(None) };
-    if let Some(cluster) = args.cluster.as_ref().filter(|_| first.is_empty()) {
+    if let Some(cluster) = cluster.filter(|_| first.is_empty()) {
         output::warning(&format!(
             "warning: cluster {cluster:?} has no topics; `raft-namesrv brokers` lists the clusters"
         ));
     }
-    match args.target.format() {
+    match target.format() {
         Format::Json => output::json(first)?,
         Format::Text if !first.is_empty() => output::lines(first)?,
         Format::Text => {}
@@ -80,9 +94,13 @@ async fn compare(args: &Args) -> Result<(), Failure> {
 }
 
 /// Fetches the sorted topic list from one address.
-async fn list(address: &str, args: &Args) -> Result<Vec<String>, Failure> {
-    let mut client = Client::connect(address, args.target.timeout()).await?;
-    let command = match &args.cluster {
+pub(super) async fn list(
+    address: &str,
+    cluster: Option<&str>,
+    timeout: Duration,
+) -> Result<Vec<String>, Failure> {
+    let mut client = Client::connect(address, timeout).await?;
+    let command = match cluster {
         Some(cluster) => client.request(request::GET_TOPICS_BY_CLUSTER).with("cluster", cluster),
         None => client.request(request::GET_ALL_TOPIC_LIST_FROM_NAMESERVER),
     };

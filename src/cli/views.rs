@@ -29,6 +29,8 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Action {
+    #[command(hide = true)]
+    List,
     /// Add a view, or replace all of its networks and mappings
     Set(SetArgs),
     /// Delete a view, so that its clients get the registered addresses again
@@ -64,7 +66,7 @@ struct SetArgs {
 /// Fails if no node responds, or the view is invalid.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     match &args.action {
-        None => list(&args.target).await,
+        None | Some(Action::List) => list(&args.target).await,
         Some(Action::Set(set)) => {
             let operation =
                 Operation { view: Some(set.view()?), ..Operation::new(Verb::SetView, Some(&set.name)) };

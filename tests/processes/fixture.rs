@@ -86,3 +86,19 @@ fn concurrent_fixtures_have_their_own_ports_and_leave_nothing_when_killed() {
     assert_eq!(dir.path().read_dir().unwrap().count(), 0);
     assert_eq!(failure_of(&["dev", "--port", "0"]).0, 2);
 }
+
+#[test]
+fn leader_is_found_while_a_majority_runs() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut fixture = Fixture::start(dir.path(), "3");
+    let ready = fixture.next();
+    let [killed, paused] =
+        [&b"kill leader"[..], b"pause leader"].map(|line| fixture.ask(line)["id"].as_u64().unwrap());
+    assert_ne!(killed, paused);
+    assert!(
+        TcpStream::connect(ready["nodes"][usize::try_from(killed).unwrap() - 1]["address"].as_str().unwrap())
+            .is_err()
+    );
+    assert!(fixture.ask(b"kill leader")["error"].as_str().unwrap().contains("majority"));
+    assert!(fixture.child.wait().unwrap().success());
+}

@@ -21,6 +21,7 @@ pub(crate) struct Args {
 #[derive(Debug, clap::Subcommand)]
 enum Action {
     /// Show each group's master, epochs, SyncStateSet and lag, and why it has no master
+    #[command(alias = "list")]
     Status {
         /// Show only this broker name
         name: Option<String>,

@@ -1,7 +1,7 @@
 //! `dev --json`: a cluster that a test in any language controls through stdin and stdout.
 
 use super::{Args, NodeProcess, has_booted, members, start, write_pid_file};
-use crate::cli::{Failure, child, output};
+use crate::cli::{Failure, child, http, output};
 use raft::util::on_thread;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 use serde_json::json;
@@ -10,10 +10,11 @@ use std::io::{self, BufRead, Read};
 use std::path::Path;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// Only ends a hang: a busy CI machine must not fail a test.
 pub(super) const READY_WAIT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const LINE_BYTES_MAX: usize = 256;
 
 struct Fixture<'a> {
@@ -38,11 +39,13 @@ pub(super) async fn serve(program: &Path, args: &Args, nodes: &mut Vec<NodeProce
         let result = match words[..] {
             _ if line.len() > LINE_BYTES_MAX => Err(fixture.usage()),
             [] => continue,
-            [verb, id] => fixture.obey(verb, id).await,
+            [verb @ ("kill" | "pause"), "leader"] => {
+                fixture.obey_at_leader(verb).await.map(|id| json!({ "ok": true, "id": id }))
+            }
+            [verb, id] => fixture.obey(verb, id).await.map(|()| json!({ "ok": true })),
             _ => Err(fixture.usage()),
         };
-        let answer =
-            result.map_or_else(|why| json!({ "ok": false, "error": why }), |()| json!({ "ok": true }));
+        let answer = result.unwrap_or_else(|why| json!({ "ok": false, "error": why }));
         output::line(&answer.to_string())?;
     }
     Ok(())
@@ -64,7 +67,36 @@ fn read_lines(sender: &mpsc::Sender<String>) -> Option<()> {
 
 impl Fixture<'_> {
     fn usage(&self) -> String {
-        format!("expected kill, start, pause or resume, and a node from 1 to {}", self.args.nodes)
+        format!(
+            "expected kill, start, pause or resume, and a node from 1 to {}; kill and pause also take leader",
+            self.args.nodes
+        )
+    }
+
+    /// Waits for a leader, and returns its id when the command has taken effect.
+    async fn obey_at_leader(&mut self, verb: &str) -> Result<u16, String> {
+        let id =
+            timeout(READY_WAIT, self.leader()).await.map_err(|_| "no leader was elected; see stderr")??;
+        self.obey(verb, &id.to_string()).await.map(|()| id)
+    }
+
+    /// A majority must name it, because a node that was just resumed may still take itself for the leader.
+    async fn leader(&self) -> Result<u16, String> {
+        let is_majority = |count: usize| 2 * count > usize::from(self.args.nodes);
+        let running = || self.nodes.iter().filter(|node| !self.paused.contains(&node.id));
+        while is_majority(running().count()) {
+            let mut named = Vec::new();
+            for node in running() {
+                let found = http::status_at(node.http_address.clone(), http::SURVEY_TIMEOUT).await;
+                named.extend(found.ok().and_then(|found| found.status.leader));
+            }
+            let votes = |id: u16| named.iter().filter(|named| **named == u64::from(id)).count();
+            if let Some(leader) = running().find(|node| is_majority(votes(node.id))) {
+                return Ok(leader.id);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Err("there is no leader without a majority; start or resume nodes first".to_owned())
     }
 
     /// Returns when the command has taken effect.

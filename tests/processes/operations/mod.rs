@@ -5,6 +5,7 @@ mod discovery;
 mod drain_wait;
 mod drains;
 mod foreign;
+mod guesses;
 mod history;
 mod marks;
 mod permissions;

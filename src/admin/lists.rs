@@ -1,7 +1,7 @@
 //! Paginated, searchable lists of topics, KV entries and history. Responses stay small however large the
 //! tables are.
 
-mod order;
+pub(crate) mod order;
 mod topics;
 
 use super::api::{route_body, route_json};

@@ -20,7 +20,7 @@ mod error;
 pub(crate) mod fleet;
 mod freshness;
 pub mod history;
-mod lists;
+pub(crate) mod lists;
 mod member_lookups;
 mod metrics;
 mod openapi;

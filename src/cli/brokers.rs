@@ -9,6 +9,7 @@ use super::target::{self, Target};
 use super::{Failure, http, output, output::Format};
 use crate::admin::api::seconds;
 use crate::admin::fleet::{FleetView, MarkedBroker};
+use crate::admin::lists::order::natural;
 use crate::namesrv::health::{GroupHealth, Mark};
 use crate::namesrv::operations::{Operation, Verb};
 use crate::util::near_miss::hint;
@@ -147,11 +148,18 @@ async fn list(selected: Option<&str>, target: &Target) -> Result<(), Failure> {
     let groups = marked.iter().flatten().filter(|group| is_selected(group.cluster.as_deref()));
     let reasons: BTreeMap<_, _> =
         groups.clone().filter_map(|group| Some((&*group.broker, group.drain_reason.as_deref()?))).collect();
-    let rows = brokers
+    let worst: BTreeMap<&str, &Mark> =
+        groups.clone().filter_map(|group| Some((&*group.broker, group.marks.iter().min()?))).collect();
+    let mut rows: Vec<_> = brokers
         .iter()
         .map(|broker| process_row(broker, unmarked, reasons.get(&*broker.process.broker).copied()))
-        .chain(groups.flat_map(absent_rows));
-    Ok(output::table(HEADER, rows.collect())?)
+        .chain(groups.flat_map(absent_rows))
+        .collect();
+    let urgency = |name: &str| (!worst.contains_key(name), worst.get(name));
+    rows.sort_by(|[_, a, a_id, ..], [_, b, b_id, ..]| {
+        urgency(a).cmp(&urgency(b)).then_with(|| natural(a, b)).then_with(|| natural(a_id, b_id))
+    });
+    Ok(output::table(HEADER, rows)?)
 }
 
 /// `unmarked` is the state of a process without marks.

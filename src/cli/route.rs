@@ -4,6 +4,7 @@
 //! unreachable.
 
 mod health;
+mod missing;
 
 use super::client::Client;
 use super::discovery::{self, Discovery};
@@ -45,6 +46,21 @@ struct RouteLookup {
     /// The address view that the nameserver applied.
     view: Option<String>,
     is_stale: bool,
+    /// The nameserver says that the topic does not exist.
+    is_miss: bool,
+}
+
+impl RouteLookup {
+    fn failed(address: &str, failure: Failure) -> Self {
+        Self {
+            address: address.to_owned(),
+            route: Err(failure),
+            revision: None,
+            view: None,
+            is_stale: false,
+            is_miss: false,
+        }
+    }
 }
 
 /// What the command learns through a node's HTTP port. Empty if that is unreachable.
@@ -68,6 +84,16 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let (unanswered, discovered): (Vec<_>, Vec<_>) =
         discovered.into_iter().partition(|lookup| lookup.route.as_ref().is_err_and(Failure::is_unanswered));
     let lookups: Vec<&RouteLookup> = given.iter().chain(&discovered).collect();
+    if let Some(miss) = given.iter().find(|lookup| lookup.is_miss)
+        && lookups
+            .iter()
+            .all(|lookup| lookup.is_miss || lookup.route.as_ref().is_err_and(Failure::is_unanswered))
+        && args.target.format() == Format::Text
+    {
+        let others = lookups.iter().copied().chain(&unanswered).filter(|lookup| !lookup.is_miss);
+        warn_skipped(others.filter_map(|lookup| lookup.route.as_ref().err()));
+        return Err(missing::explain(&args.topic, &miss.address, discovery::step_timeout(&args.target)).await);
+    }
     match args.target.format() {
         Format::Json => {
             let one =
@@ -106,13 +132,7 @@ async fn fetch_extras(args: &Args) -> Extras {
 }
 
 async fn look_up(address: &str, args: &Args, timeout: Duration) -> RouteLookup {
-    fetch(address, args, timeout).await.unwrap_or_else(|failure| RouteLookup {
-        address: address.to_owned(),
-        route: Err(failure),
-        revision: None,
-        view: None,
-        is_stale: false,
-    })
+    fetch(address, args, timeout).await.unwrap_or_else(|failure| RouteLookup::failed(address, failure))
 }
 
 async fn fetch(address: &str, args: &Args, timeout: Duration) -> Result<RouteLookup, Failure> {
@@ -130,7 +150,11 @@ async fn fetch(address: &str, args: &Args, timeout: Duration) -> Result<RouteLoo
     if response.code != result::SUCCESS {
         let remark = response.remark.unwrap_or_default();
         let first = remark.lines().next().unwrap_or_default();
-        return Err(Failure::refused(format!("code {}: {first}", response.code)));
+        let failure = Failure::refused(format!("code {}: {first}", response.code));
+        return Ok(RouteLookup {
+            is_miss: response.code == result::TOPIC_NOT_EXIST,
+            ..RouteLookup::failed(address, failure)
+        });
     }
     let [revision, view] = ["__REVISION", VIEW].map(|key| response.field(key).map(str::to_owned));
     let route = serde_json::from_slice(&response.body)
@@ -141,11 +165,12 @@ async fn fetch(address: &str, args: &Args, timeout: Duration) -> Result<RouteLoo
         revision,
         view,
         is_stale: response.field(STALE).is_some(),
+        is_miss: false,
     })
 }
 
 fn as_json(lookup: &RouteLookup, discovered: bool, fleet: Option<&FleetView>) -> Value {
-    let RouteLookup { address, route, revision, view, is_stale } = lookup;
+    let RouteLookup { address, route, revision, view, is_stale, .. } = lookup;
     match route {
         Ok(route) => {
             let health = RouteHealth::new(route, fleet);

@@ -7,7 +7,7 @@ const BATCH_ITEMS: usize = 1_024;
 
 /// Compares runs of digits by value and ignores ASCII case, so `broker-2` precedes `Broker-10`. Ties are broken
 /// by bytes. The page merges lists from several nodes, so `page/order.js` must define the same order.
-pub(super) fn natural(a: &str, b: &str) -> Ordering {
+pub(crate) fn natural(a: &str, b: &str) -> Ordering {
     let (mut left, mut right) = (a.as_bytes(), b.as_bytes());
     while let (Some((x, left_rest)), Some((y, right_rest))) = (left.split_first(), right.split_first()) {
         let order = if x.is_ascii_digit() && y.is_ascii_digit() {

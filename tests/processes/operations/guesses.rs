@@ -29,3 +29,31 @@ fn forms_of_other_commands_work() {
         succeed(&node, "alerts unack disk-1").stdout
     );
 }
+
+#[test]
+fn missing_topic_is_reported_once_with_a_similar_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single_node(dir.path(), &[]);
+    let _broker = Broker::master(&node, "a", "127.0.0.1:1", &["orders"]);
+    for (typed, is_similar) in [("ORDERS", true), ("odrers", true), ("order", true), ("prices", false)] {
+        let route = attempt(&node, &format!("route {typed}"));
+        assert_eq!((route.code, &*route.stdout, route.stderr.lines().count()), (1, "", 1), "{route:?}");
+        assert!(route.stderr.contains(&format!("why {typed}`")), "{route:?}");
+        assert_eq!(route.stderr.contains("\"orders\""), is_similar, "{route:?}");
+    }
+    assert!(attempt(&node, "route order --json").json()[0]["error"].is_string());
+}
+
+#[test]
+fn brokers_are_grouped_by_name_with_the_worst_first() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single_node(dir.path(), &[]);
+    let processes = [("b10", "0"), ("b2", "1"), ("drained", "0"), ("b2", "0"), ("masterless", "1")];
+    let start =
+        |((name, id), port)| Broker::start(&node, name, id, &format!("127.0.0.1:{port}"), &["orders"]);
+    let _brokers: Vec<_> = processes.into_iter().zip(1..).map(start).collect();
+    succeed(&node, "brokers drain drained");
+    let table = succeed(&node, "brokers").stdout;
+    let rows = table.lines().skip(1).map(|row| row.split_whitespace().collect::<Vec<_>>()[1..3].join(" "));
+    assert!(rows.eq(["masterless 1", "drained 0", "b2 0", "b2 1", "b10 0"]), "{table}");
+}

@@ -3,6 +3,7 @@
 mod describe;
 
 use crate::namesrv::health::{self, GroupHealth, Mark};
+use crate::util::address::is_same;
 use crate::util::phrases::{counted, first_of};
 use describe::{describe, describe_queues, names};
 use serde::{Deserialize, Serialize};
@@ -82,7 +83,7 @@ impl MarkedHistory {
         let is_related = |group: &GroupHealth| {
             group.broker == about
                 || table.queue(about, &group.broker).is_some()
-                || group.members.iter().any(|member| member.address == about)
+                || group.members.iter().any(|member| is_same(&member.address, about))
                 || (group.members.is_empty() && subject.is(&group.broker))
         };
         let marked = groups.into_iter().filter(|group| !group.marks.is_empty() && is_related(group));
@@ -268,11 +269,11 @@ impl<'a> Subject<'a> {
             | Event::TopicChanged { topic, .. }
             | Event::TopicGone { topic, .. } => **topic == *self.name,
             Event::BrokerRegistered { broker, address, .. }
-            | Event::BrokerRemoved { broker, address, .. } => **address == *self.name || self.is(broker),
+            | Event::BrokerRemoved { broker, address, .. } => is_same(address, self.name) || self.is(broker),
             Event::GroupChanged { broker, change } => {
-                change.address().is_some_and(|address| **address == *self.name) || self.is(broker)
+                change.address().is_some_and(|address| is_same(address, self.name)) || self.is(broker)
             }
-            Event::Registration(summary) => summary.address == self.name || self.is(&summary.broker),
+            Event::Registration(summary) => is_same(&summary.address, self.name) || self.is(&summary.broker),
             Event::NameGone { broker, .. }
             | Event::DrainChanged { broker, .. }
             | Event::PermissionChanged { broker, .. }
@@ -340,7 +341,7 @@ fn now(table: &RouteInfo, name: &str) -> Option<String> {
             controlled.master.map_or_else(|| "no master".to_owned(), |id| format!("replica {id} as master"));
         found.push(format!("the controller has {master} of {name} in epoch {}", controlled.master_epoch));
     }
-    for (key, live) in table.live_brokers().filter(|(key, _)| *key.address == *name) {
+    for (key, live) in table.live_brokers().filter(|(key, _)| is_same(&key.address, name)) {
         found.push(format!("{name} is id {} of broker {} in cluster {}", live.id, live.broker, key.cluster));
     }
     (!found.is_empty()).then(|| found.join("; "))

@@ -1,5 +1,6 @@
 //! General utilities that know nothing of RocketMQ or Raft.
 
+pub(crate) mod address;
 pub mod budget;
 pub mod counter;
 pub(crate) mod deprecated_fields;

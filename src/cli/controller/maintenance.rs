@@ -3,6 +3,7 @@
 use crate::admin::api::{ControllerView, MaintenanceAction, MaintenanceRequest};
 use crate::cli::{Failure, http, output, output::Format, target::Target};
 use crate::controller::Maintained;
+use crate::util::address::is_same;
 use hyper::{Method, StatusCode};
 use serde_json::json;
 use std::time::Duration;
@@ -47,7 +48,7 @@ impl Replica {
             .groups
             .iter()
             .flat_map(|group| group.replicas.iter().map(|replica| (&group.broker, replica)));
-        let mut found: Vec<_> = replicas.filter(|(_, replica)| replica.address == typed).collect();
+        let mut found: Vec<_> = replicas.filter(|(_, replica)| is_same(&replica.address, typed)).collect();
         // A lost replica keeps its address, which another may have by now.
         if found.len() > 1 {
             found.retain(|(_, replica)| replica.alive);

@@ -12,8 +12,10 @@ pub(crate) use request::{Operation, Verb, is_dry_run};
 pub(crate) use view_spec::ViewSpec;
 
 use super::health::{self, Observations, TopicClass, TopicSample};
+use super::view_clashes::respelled;
 use crate::limits::REMOVALS_MAX;
 use crate::remoting::protocol::body::ORDER_TOPIC_NAMESPACE;
+use crate::util::address::{canonical, canonical_host, is_same};
 use crate::util::near_miss::{hint, near_miss};
 use crate::util::phrases::{counted, first_of};
 use report::Process;
@@ -124,7 +126,11 @@ impl Planner<'_> {
     fn mistaken_for(&self, typed: &Name) -> Option<String> {
         let mut processes = self.table.live_brokers().filter(|_| self.table.group(typed).is_none());
         let at_address = processes.find(|(key, _)| {
-            key.address == *typed || key.address.rsplit_once(':').is_some_and(|(host, _)| typed == host)
+            is_same(&key.address, typed)
+                || key
+                    .address
+                    .rsplit_once(':')
+                    .is_some_and(|(host, _)| canonical_host(typed) == canonical_host(host))
         });
         let at_address = at_address.map(|(_, live)| format!("{typed} is the address of {}", live.broker));
         at_address.or_else(|| near_miss(typed, self.table.groups().map(|(name, _)| name)))
@@ -187,7 +193,7 @@ impl Planner<'_> {
         let found = self
             .table
             .live_brokers()
-            .filter(|(key, live)| live.broker == *subject || key.address == *subject);
+            .filter(|(key, live)| live.broker == *subject || is_same(&key.address, subject));
         let keys: Vec<BrokerKey> = found.map(|(key, _)| key.clone()).collect();
         if keys.is_empty() {
             let hint =
@@ -252,7 +258,7 @@ impl Planner<'_> {
                 ));
             }
         }
-        self.check_distinct_addresses(&view)?;
+        self.check_distinct_addresses(&respelled(self.table, &view))?;
         self.warn_of_unknown_addresses(&view);
         if let Some(mistake) = near_miss(name, self.table.address_views().map(|(name, _)| name)) {
             self.report.warn("near-miss", format!("{mistake}; this is another view"));
@@ -293,7 +299,9 @@ impl Planner<'_> {
         let masters = view.addresses.keys().filter(|from| from.starts_with(MASTER_PREFIX));
         for address in self.table.live_brokers().map(|(key, _)| &key.address).chain(masters) {
             let mapped = view.map(address);
-            if let Some(other) = sources.insert(mapped.clone(), address).filter(|other| *other != address) {
+            if let Some(other) =
+                sources.insert(canonical(&mapped), address).filter(|other| !is_same(other, address))
+            {
                 return Err(format!(
                     "the brokers at {other} and {address} would both appear as {mapped}; map each to its own port"
                 ));
@@ -304,11 +312,17 @@ impl Planner<'_> {
 
     fn warn_of_unknown_addresses(&mut self, view: &AddressView) {
         let addresses = self.table.live_brokers().map(|(key, _)| &*key.address);
-        let known: BTreeSet<&str> = addresses
-            .flat_map(|address| [address, address.rsplit_once(':').map_or(address, |(host, _)| host)])
+        let known: BTreeSet<String> = addresses
+            .flat_map(|address| {
+                [
+                    canonical(address),
+                    canonical_host(address.rsplit_once(':').map_or(address, |(host, _)| host)),
+                ]
+            })
             .collect();
         let is_known = |from: &str| {
-            known.contains(from)
+            known.contains(&canonical(from))
+                || known.contains(&canonical_host(from))
                 || from.strip_prefix(MASTER_PREFIX).is_some_and(|broker| self.table.group(broker).is_some())
         };
         let unknown: Vec<&Name> = view.addresses.keys().filter(|from| !is_known(from)).collect();

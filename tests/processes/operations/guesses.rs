@@ -57,3 +57,19 @@ fn brokers_are_grouped_by_name_with_the_worst_first() {
     let rows = table.lines().skip(1).map(|row| row.split_whitespace().collect::<Vec<_>>()[1..3].join(" "));
     assert!(rows.eq(["masterless 1", "drained 0", "b2 0", "b2 1", "b10 0"]), "{table}");
 }
+
+#[test]
+fn address_may_be_spelled_differently() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single_node(dir.path(), &["-DbrokerProbeTimeoutSeconds=0"]);
+    let _brokers =
+        ["a", "b"].map(|name| Broker::master(&node, name, &format!("{name}.invalid:1"), &["orders"]));
+    let set = "views set v --clients 192.0.2.0/24";
+    for (a, b) in [("gateway", "Gateway"), ("gateway", "gateway."), ("[fd00::1]", "[FD00:0::1]")] {
+        assert_fails(&node, &format!("{set} --map a.invalid={a} --map b.invalid={b}"), 1, "both appear");
+    }
+    assert_eq!(succeed(&node, &format!("{set} --map A.invalid=gateway")).stderr, "");
+    succeed(&node, "route orders --as-client 192.0.2.1").line("0=gateway:1");
+    succeed(&node, "brokers evict A.invalid:1");
+    succeed(&node, "why A.invalid:1").line("evicted");
+}

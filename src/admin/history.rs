@@ -1,6 +1,9 @@
 //! `GET /api/v1/history`: the history of a topic, broker, setting, user, view or KV entry.
 
 mod describe;
+mod handovers;
+
+pub(crate) use handovers::Handovers;
 
 use crate::namesrv::health::{self, GroupHealth, Mark};
 use crate::util::address::is_same;
@@ -214,12 +217,17 @@ impl HistoryView {
         limit: usize,
         records: Vec<&AuditRecord>,
     ) -> Self {
+        let handovers = Handovers::among(&table.history());
         let left_out = records.len().saturating_sub(limit);
         Self {
             about,
             known: now.is_ok(),
             now: now.unwrap_or_else(|nothing| nothing),
-            records: records.into_iter().skip(left_out).filter_map(RecordView::new).collect(),
+            records: records
+                .into_iter()
+                .skip(left_out)
+                .filter_map(|record| RecordView::new(record, &handovers))
+                .collect(),
             left_out,
             since_unix_ms: table.history_start(sections).map(|record| record.origin.unix_ms),
         }
@@ -227,7 +235,7 @@ impl HistoryView {
 }
 
 impl RecordView {
-    pub(crate) fn new(record: &AuditRecord) -> Option<Self> {
+    pub(crate) fn new(record: &AuditRecord, handovers: &Handovers<'_>) -> Option<Self> {
         let (topic, broker) = names(&record.event);
         let (kind, what) = describe(&record.event)?;
         Some(Self {
@@ -238,7 +246,7 @@ impl RecordView {
             kind: kind.to_owned(),
             broker: broker.map(ToString::to_string),
             topic: topic.map(ToString::to_string),
-            what,
+            what: handovers.describe(record).unwrap_or(what),
         })
     }
 }

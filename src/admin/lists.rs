@@ -5,7 +5,7 @@ pub(crate) mod order;
 mod topics;
 
 use super::api::{route_body, route_json};
-use super::history::RecordView;
+use super::history::{Handovers, RecordView};
 use crate::namesrv::health::accepts_writes;
 use crate::node::RunningNode;
 use crate::security::access::AuditQuery;
@@ -148,10 +148,12 @@ pub(super) fn kv(table: &RouteInfo, query: &KvQuery) -> Value {
 /// The history, newest first.
 pub(super) fn changes(table: &RouteInfo, query: &ChangesQuery) -> Value {
     let matches = matcher(&query.search);
-    let selected = table.history().into_iter().rev().filter_map(|record| {
+    let records = table.history();
+    let handovers = Handovers::among(&records);
+    let selected = records.into_iter().rev().filter_map(|record| {
         let is_selected = |section: &Section| query.sections.is_empty() || query.sections.contains(section);
         let section = Section::of(&record.event).filter(is_selected)?;
-        Some(SectionedRecord { record: RecordView::new(record)?, section })
+        Some(SectionedRecord { record: RecordView::new(record, &handovers)?, section })
     });
     let found: Vec<_> = selected
         .filter(|SectionedRecord { record, .. }| matches(&[&record.what, &record.kind, &record.peer]))

@@ -3,7 +3,7 @@
 
 use super::Error;
 use super::access::Access;
-use crate::admin::history::RecordView;
+use crate::admin::history::{Handovers, RecordView};
 use crate::admin::watch::{Feed, catch_up, check_current};
 use crate::node::RunningNode;
 use futures_util::stream::{self, BoxStream};
@@ -70,7 +70,7 @@ pub enum Event {
 impl Event {
     fn of(record: &AuditRecord) -> Option<Self> {
         let other = |RecordView { kind, broker, what, .. }| Self::Other { kind, broker, what };
-        Self::typed(&record.event).or_else(|| RecordView::new(record).map(other))
+        Self::typed(&record.event).or_else(|| RecordView::new(record, &Handovers::default()).map(other))
     }
 
     fn typed(recorded: &Recorded) -> Option<Self> {

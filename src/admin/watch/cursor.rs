@@ -4,7 +4,7 @@
 use super::event::{START_OVER, WatchEvent};
 use super::feed::Feed;
 use crate::admin::api::{route_body, route_json};
-use crate::admin::history::{RecordView, Subject};
+use crate::admin::history::{Handovers, RecordView, Subject};
 use storage::route_info::may_lack_topics;
 use storage::{Position, RouteInfo};
 use twox_hash::XxHash3_128;
@@ -49,7 +49,8 @@ impl Cursor {
         let (mut events, mut bytes) = (Vec::new(), 0);
         for (revision, of_revision) in self.feed.read(table) {
             let wanted = of_revision.iter().filter(|r| subject.as_ref().is_none_or(|s| s.concerns(&r.event)));
-            let views = wanted.filter_map(|record| RecordView::new(record));
+            let handovers = Handovers::among(&of_revision);
+            let views = wanted.filter_map(|record| RecordView::new(record, &handovers));
             let fits = |view: &RecordView| {
                 bytes += CHANGE_BYTES + 2 * view.what.len();
                 bytes <= REVISION_BYTES_MAX

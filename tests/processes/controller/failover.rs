@@ -34,6 +34,10 @@ async fn election_shows_in_the_history_metrics_and_alerts_and_survives_a_restart
     for subject in [NAME, &ahead.address()] {
         let why = stdout_of(&["why", subject, "--timeout-ms", "20000", "--http", &node.http()]);
         assert!(why.contains(ELECTION), "{why}");
+        assert!(
+            why.contains("failover, it is the new master") && !why.contains("another address took"),
+            "{why}"
+        );
     }
     until("the election and its notice are counted", || {
         counted(&node, "elections_total{reason=\"disconnected\"}") == 1

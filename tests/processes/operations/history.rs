@@ -88,3 +88,13 @@ fn why_leads_from_an_unlisted_topic_to_the_broker_that_has_left() {
     Broker::master(&node, "broker-a", "10.0.0.1:1", &topics).unregister();
     super::attempt(&node, "why orders").line("may have left with broker-a");
 }
+
+#[test]
+fn slave_that_takes_over_is_a_failover_but_a_stranger_is_not() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single_node(dir.path(), &[]);
+    let _processes = [("0", 1), ("1", 2), ("0", 2), ("0", 3)]
+        .map(|(id, port)| Broker::start(&node, "a", id, &format!("127.0.0.1:{port}"), &["orders"]));
+    succeed(&node, "why 127.0.0.1:1").line("removed: failover, 127.0.0.1:2 is the new master");
+    succeed(&node, "why a").line("id 0 at 127.0.0.1:2 removed: another address took its id");
+}

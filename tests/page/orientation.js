@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { follow, inspect, intercept, open, page, text, until } from './support/browser.js';
+import { address, nodes } from './support/cluster.js';
 
 test('the header and the title name the cluster', async () => {
   await open('members');
@@ -37,4 +38,21 @@ test('an alert links to its runbook', async (t) => {
     await text(advice);
   }
   await inspect('runbook');
+});
+
+test('an empty cluster says how to start a broker, unless it has lost them', async (t) => {
+  let brokerNames = 0;
+  await intercept(t, '**/api/v1/fleet?*', async (route) => route.fulfill({ json: { ...await (await route.fetch()).json(), brokerNames } }));
+  await page.route('**/api/v1/cluster?*', async (route) => {
+    const json = await (await route.fetch()).json();
+    for (const { status } of json.nodes) if (status) status.counts.brokers = 0;
+    await route.fulfill({ json });
+  });
+  await open('nodes');
+  await text(`raft-namesrv play -n '${address};`);
+  await page.getByText('namesrvAddr=').click();
+  assert.equal((await page.evaluate(() => String(getSelection()))).trim(), `namesrvAddr=${(await nodes('addresses')).stdout.trim()}`);
+  await inspect('empty');
+  brokerNames = 1;
+  await page.getByText('No broker is registered').waitFor({ state: 'detached' });
 });

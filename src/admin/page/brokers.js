@@ -6,6 +6,7 @@ import { duration, number, role } from './format.js';
 import { brokerLink, markBadges, urgency } from './marks.js';
 import { checkbox, filters, isSet, matching } from './place.js';
 import { sortedTable } from './table.js';
+import { welcome } from './welcome.js';
 
 /**
  * The longest idle time among the processes; undefined if the leader reported none.
@@ -48,5 +49,5 @@ const TABLE = {
 export async function brokersView(context) {
   const { groups } = await context.api('fleet', { stale: true, marked: isSet(context, 'marked') });
   const found = matching(context, groups, (group) => [group.broker, group.cluster, ...group.members.map((m) => m.address)]);
-  return [filters('Filters', checkbox(context, 'Only marked', 'marked')), sortedTable(context, found, TABLE)];
+  return [filters('Filters', checkbox(context, 'Only marked', 'marked')), sortedTable(context, found, TABLE), await welcome(context)];
 }

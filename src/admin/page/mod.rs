@@ -11,7 +11,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// Path, type and content.
-const FILES: [(&str, &str, &str); 26] = [
+const FILES: [(&str, &str, &str); 27] = [
     ("/", "text/html; charset=utf-8", include_str!("index.html")),
     ("/page/style.css", "text/css; charset=utf-8", include_str!("style.css")),
     ("/page/main.js", SCRIPT, include_str!("main.js")),
@@ -38,6 +38,7 @@ const FILES: [(&str, &str, &str); 26] = [
     ("/page/topics.js", SCRIPT, include_str!("topics.js")),
     ("/page/traffic.js", SCRIPT, include_str!("traffic.js")),
     ("/page/verdict.js", SCRIPT, include_str!("verdict.js")),
+    ("/page/welcome.js", SCRIPT, include_str!("welcome.js")),
 ];
 
 pub(super) fn router() -> Router {

@@ -9,6 +9,7 @@ import { link } from './place.js';
 import { sortedTable } from './table.js';
 import { timeline } from './timeline.js';
 import { fleetNotices } from './verdict.js';
+import { welcome } from './welcome.js';
 
 const RECENT_EVENTS = 5;
 /** Changes of topics and KV entries would crowd these out. */
@@ -75,6 +76,7 @@ export async function nodesView(context) {
   return [
     block(cluster.alerts.map(alertNotice)),
     block(fleetNotices(fleet)),
+    await welcome(context),
     figures({
       Leader: best?.leader == null ? 'none' : `node ${best.leader}`,
       'Failure tolerance': cluster.failureTolerance,

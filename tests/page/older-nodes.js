@@ -14,7 +14,7 @@ test('an older member is compared in byte order, and left out of a chosen order'
     await route.fulfill({ json: replies.with(2, OLDER) });
   });
   await open('topics');
-  await text('Topics are in byte order, because node 3 may run an older release');
+  await text('Topics are in byte order and not filtered, because node 3 may run an older release');
   await until(firstThree, ['play-topic-0', 'play-topic-1', 'play-topic-10']);
   await row(/^play-topic-0 .* same on nodes 1, 2, 3/);
   await next();
@@ -29,7 +29,7 @@ test('an older node behind the same address still serves the lists', async (t) =
   await intercept(t, hasParameter('sort'), reject);
   await page.route(hasParameter('sections'), reject);
   await page.route('**/api/v1/fleet*', (route) => route.fulfill({ status: 404 }));
-  await open('topics?hideRetry=true');
+  await open('topics?unwritable=true');
   await text('topics are in byte order and not filtered');
   await row(/^play-topic-0 /);
   await health(/^Broker health unknown$/);

@@ -10,7 +10,7 @@ const numbered = (prefix, first, count, step = 1) => Array.from({ length: count 
 const sortedColumn = () => page.locator('th[aria-sort]').evaluate((head) => `${head.textContent} ${head.ariaSort}`);
 
 test('topics are in natural order across pages, in both directions', async () => {
-  await open('topics');
+  await open('topics?sort=name');
   await until(firstCells, numbered('play-topic-', 0, 25));
   await next();
   await until(firstCells, numbered('play-topic-', 25, 25));
@@ -44,17 +44,27 @@ test('the keyboard sorts, and the order survives a refresh, a search and a reloa
   assert.equal(await sortedColumn(), 'Read queues descending');
 });
 
-test('system and retry topics can be hidden', async (t) => {
+test('system and retry topics are hidden until asked for', async (t) => {
   await Broker.start(t, { name: 'mixed', topics: { '%DLQ%billing': 1, '%RETRY%billing': 1, BenchmarkTest: 8, billing: 8 } });
   await open('topics?broker=mixed');
+  await until(firstCells, ['billing']);
+  await page.getByLabel('Show system topics').check();
+  await until(firstCells, ['BenchmarkTest system', 'billing']);
+  await page.getByLabel('Show retry topics').check();
   await until(firstCells, ['%DLQ%billing retry', '%RETRY%billing retry', 'BenchmarkTest system', 'billing']);
   await inspect('topic-classes');
-  await page.getByLabel('Hide retry topics').check();
-  await until(firstCells, ['BenchmarkTest system', 'billing']);
-  await page.getByLabel('Hide system topics').check();
-  await until(firstCells, ['billing']);
   await follow('Show all');
-  await text('1 to 25 of 1,201');
+  await text('1 to 25 of 1,204');
+  await open('topics?search=dlq');
+  await until(firstCells, ['%DLQ%billing retry']);
+});
+
+test('topics that are not writable come first', async (t) => {
+  await Broker.start(t, { name: 'closed', topics: { yes: 1, zero: 0 } });
+  await open('topics');
+  await until(firstCells, ['zero', ...numbered('play-topic-', 0, 24)]);
+  await next();
+  await until(firstCells, numbered('play-topic-', 24, 25));
 });
 
 test('the page and the nodes agree on the natural order', async (t) => {
@@ -77,7 +87,7 @@ test('KV entries are sorted across pages', async () => {
 test('invalid parameters in the URL are ignored', async () => {
   await open('brokers?sort=-nothing&offset=9999');
   await until(firstCells, numbered('play-broker-', 0, 3));
-  await open('topics?sort=constructor&afterValue=x&hideRetry=maybe&unknown=1');
+  await open('topics?sort=constructor&afterValue=x&showRetry=maybe&unknown=1');
   await text('1 to 25 of 1,200');
   await open('history?sections=nothing&offset=-1');
   await text('1 to 25 of');

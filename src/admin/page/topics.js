@@ -14,10 +14,10 @@ import { sortOf, table } from './table.js';
 
 /** @typedef {Topic & { groups: Answered<Page<Topic>>[][] }} Row */
 
-const FILTERS = [
-  { name: 'hideSystem', label: 'Hide system topics' },
-  { name: 'hideRetry', label: 'Hide retry topics' },
-  { name: 'unwritable', label: 'Only not writable' },
+/** Each is hidden until the user ticks its box or searches. `hide` is the API's parameter. */
+const CLASSES = [
+  { name: 'showSystem', hide: 'hideSystem', label: 'Show system topics' },
+  { name: 'showRetry', hide: 'hideRetry', label: 'Show retry topics' },
 ];
 
 /** @type {(topic: Topic) => Content} */
@@ -30,6 +30,7 @@ function state({ writable, class: kind }) {
 /** @type {TableOptions<Row>} The IDs are the API's values of `sort`. */
 const TABLE = {
   label: 'Topics',
+  sort: 'writable',
   columns: [
     {
       head: 'Topic', id: 'name',
@@ -65,16 +66,16 @@ async function fetchPages(context, sort) {
   const { api, query } = context;
   const basic = { search: query.search, after: query.after };
   /** @type {Parameters} */
-  const chosen = { broker: query.broker };
-  for (const { name } of FILTERS) chosen[name] = isSet(context, name) || undefined;
+  const chosen = { broker: query.broker, unwritable: isSet(context, 'unwritable') || undefined };
+  const hidden = Object.fromEntries(CLASSES.map(({ name, hide }) => [hide, !query.search && !isSet(context, name)]));
   const afterValue = Number.isSafeInteger(Number(query.afterValue)) ? Number(query.afterValue) : undefined;
   const order = { sort: sort.id, descending: sort.descending, afterValue };
-  const { response: replies, isOlder } = await withFallback(api, 'cluster/topics', basic, { ...chosen, ...order });
+  const { response: replies, isOlder } = await withFallback(api, 'cluster/topics', basic, { ...chosen, ...hidden, ...order });
   if (isOlder) return { replies, fallback: 'This node runs an older release, so topics are in byte order and not filtered.' };
   const isDefault = !query.sort && Object.values(chosen).every((value) => value === undefined);
   const older = replies.filter(mayBeOlder);
   if (!isDefault || older.length === 0) return { replies };
-  const fallback = `Topics are in byte order, because ${named(older)} may run an older release.`;
+  const fallback = `Topics are in byte order and not filtered, because ${named(older)} may run an older release.`;
   return { replies: await api('cluster/topics', basic), fallback };
 }
 
@@ -114,7 +115,8 @@ export async function topicsView(context) {
   return [
     notCompared(replies),
     block(fallback && notice('info', fallback), await brokerFilter(context)),
-    filters('Filters', FILTERS.map(({ name, label }) => checkbox(context, label, name))),
+    filters('Filters', checkbox(context, 'Only not writable', 'unwritable'),
+      !context.query.search && CLASSES.map(({ name, label }) => checkbox(context, label, name))),
     paged(context, cursorRange({ total, offset, count: rows.length }, next), table(context, rows, TABLE)),
   ];
 }

@@ -9,7 +9,7 @@ import { link } from './place.js';
 
 const LISTED_NAMES_MAX = 5;
 const MARKED = { marked: true };
-const UNWRITABLE = { unwritable: true, hideSystem: true, hideRetry: true };
+const UNWRITABLE = { unwritable: true };
 
 /** @typedef {{ mark: Mark, groups: Group[] }} Finding */
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { follow, inspect, intercept, open, page, text, until } from './support/browser.js';
+import { inspect, intercept, open, page, text, until } from './support/browser.js';
 import { address, nodes } from './support/cluster.js';
 
 test('the header and the title name the cluster', async () => {
@@ -34,10 +34,21 @@ test('an alert links to its runbook', async (t) => {
     ['unreachable-3', 'replace it (raft-namesrv docs replace-a-node)'],
   ]) {
     await open('nodes');
-    await follow(key);
+    await page.locator('.notice', { hasText: key }).getByRole('link', { name: 'Runbook' }).click();
     await text(advice);
   }
+  await text('raft-namesrv members replace');
   await inspect('runbook');
+});
+
+test('the most severe banner is first', async (t) => {
+  const alerts = [{ key: 'seen', text: '', acknowledgedForSeconds: 60 }, { key: 'minor', text: '' }, { key: 'no-quorum', text: '' }];
+  const groups = [{ broker: 'b', topics: 0, marks: ['no-master'], members: [] }];
+  await intercept(t, /api\/v1\/(cluster|fleet)\?/, async (route) => route.fulfill({ json: { ...await (await route.fetch()).json(), alerts, groups } }));
+  await open('nodes');
+  await until(() => page.locator('#view .notice strong').allTextContents(),
+    ['Alert no-quorum: ', '1 broker name without a master: ', 'Alert minor: ', 'Alert seen: ']);
+  await open('members');
 });
 
 test('an empty cluster says how to start a broker, unless it has lost them', async (t) => {

@@ -1,9 +1,13 @@
 //! `GET /`: the read-only web page. Its files are embedded in the binary, and it uses the JSON API.
 
+mod runbooks;
+
 use crate::util::manual::page;
 use axum::Router;
 use axum::http::{HeaderName, StatusCode, header};
+use axum::response::IntoResponse;
 use axum::routing::get;
+use std::io;
 
 /// The page shows names chosen by any RocketMQ client, so the browser must run and load only our own files.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; \
@@ -42,14 +46,17 @@ const FILES: [(&str, &str, &str); 27] = [
 ];
 
 pub(super) fn router() -> Router {
-    let alerts = async || match page!("runbooks/alerts.md").text() {
-        Ok(text) => Ok((head("text/plain; charset=utf-8"), text)),
-        Err(e) => Err((StatusCode::INTERNAL_SERVER_ERROR, e.to_string())),
-    };
-    let router = Router::new().route("/page/alerts.md", get(alerts));
+    let router = Router::new()
+        .route("/page/alerts.md", get(async || text(page!("runbooks/alerts.md").text())))
+        .route("/page/runbooks", get(async || text(runbooks::render())));
     FILES.into_iter().fold(router, |router, (path, content_type, content)| {
         router.route(path, get(move || std::future::ready((head(content_type), content))))
     })
+}
+
+fn text(read: io::Result<impl IntoResponse>) -> impl IntoResponse {
+    read.map(|text| (head("text/plain; charset=utf-8"), text))
+        .map_err(|e| (StatusCode::INTERNAL_SERVER_ERROR, e.to_string()))
 }
 
 fn head(content_type: &'static str) -> [(HeaderName, &'static str); 4] {

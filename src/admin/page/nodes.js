@@ -61,8 +61,18 @@ const NODES = {
 };
 
 /** @type {(alert: Alert) => Element} */
-const alertNotice = ({ key, text, acknowledgedForSeconds: seconds }) => notice(key === 'no-quorum' ? 'bad' : 'warn',
-  element('strong', {}, 'Alert ', link('alert', { key }, key), ': '), text, seconds != null && [' (acknowledged for ', duration(seconds * 1000), ')']);
+function alertNotice({ key, text, acknowledgedForSeconds: seconds }) {
+  const level = key === 'no-quorum' ? 'bad' : 'warn';
+  return notice(seconds == null ? level : 'info',
+    element('strong', {}, `Alert ${key}: `), text, seconds != null && [' (acknowledged for ', duration(seconds * 1000), ')'],
+    ' · ', link('alert', { key }, 'Runbook'));
+}
+
+/** @type {(...notices: Content[]) => Content} */
+function worstFirst(...notices) {
+  const all = [...block(notices).children];
+  return ['bad', 'warn', 'info'].map((level) => all.filter((one) => one.classList.contains(level)));
+}
 
 /** @type {(context: Context) => Promise<Content>} */
 export async function nodesView(context) {
@@ -74,8 +84,7 @@ export async function nodesView(context) {
   ]);
   const best = bestStatus(cluster);
   return [
-    block(cluster.alerts.map(alertNotice)),
-    block(fleetNotices(fleet)),
+    block(worstFirst(cluster.alerts.map(alertNotice), fleetNotices(fleet))),
     await welcome(context),
     figures({
       Leader: best?.leader == null ? 'none' : `node ${best.leader}`,

@@ -1,39 +1,70 @@
-// What to do about one alert, from the table in docs/runbooks/alerts.md.
+// What to do about one alert: its row in docs/runbooks/alerts.md, and the runbooks that the row links to.
 
 /** @import { Content, Context } from './types.js' */
 import { get } from './api.js';
-import { code, heading, paragraph } from './dom.js';
+import { code, element, heading, paragraph } from './dom.js';
 
-/** @type {Promise<string> | undefined} The text changes only with an upgrade. */
-let runbook;
+/** @type {Promise<Document> | undefined} The text is from the binary, and changes only with an upgrade. */
+let loaded;
+
+/** @type {() => Promise<Document>} */
+async function load() {
+  const response = await get('page/runbooks', new AbortController().signal);
+  return new DOMParser().parseFromString(await response.text(), 'text/html');
+}
 
 /**
  * In the table, N stands for a node's ID and USE for a purpose.
- * @type {(cell: string, key: string) => boolean}
+ * @type {(cell: Element, key: string) => boolean}
  */
-const names = (cell, key) => [...cell.matchAll(/`([\w-]+)`/g)]
-  .some(([, pattern]) => new RegExp(`^${pattern.replace('USE', '.+').replace(/N$/, '\\d+')}$`).test(key));
+const names = (cell, key) => [...cell.querySelectorAll('code')]
+  .some(({ innerHTML: pattern }) => new RegExp(`^${pattern.replace('USE', '.+').replace(/N$/, '\\d+')}$`).test(key));
 
 /**
- * The page has no other runbooks, so a link becomes the command that prints its target.
- * @type {(markdown: string) => Content}
+ * Copies a part of a runbook. The page lacks the rest of the manual, so a link becomes the command that prints its target.
+ * @type {(node: Node) => Content}
  */
-const prose = (markdown) => markdown
-  .replace(/\[([^\]]+)\]\((?:\.\.\/)?([\w-]+)\.md[^)]*\)/g, '$1 (`raft-namesrv docs $2`)')
-  .split('`')
-  .map((part, index) => (index % 2 === 1 ? code(part) : part));
+function copy(node) {
+  if (!(node instanceof Element)) return node instanceof Text && node.data;
+  if (node.localName === 'a') {
+    const name = node.getAttribute('href')?.match(/([\w.-]+?)(?:\/README)?\.md/)?.[1];
+    return [contentOf(node), name && [' (', code(`raft-namesrv docs ${name}`), ')']];
+  }
+  // The view has the only h1.
+  const tag = node.localName.replace(/^h([1-5])$/, (_, level) => `h${Number(level) + 1}`);
+  return element(tag, { start: node.getAttribute('start') ?? false }, tag === 'td' ? element('div', {}, contentOf(node)) : contentOf(node));
+}
+
+/** @type {(parent: Element) => Content} */
+const contentOf = (parent) => [...parent.childNodes].map(copy);
+
+/**
+ * Returns the runbook that a link names, or only the section.
+ * @type {(runbooks: Document, link: Element) => Content}
+ */
+function linked(runbooks, link) {
+  const [file, anchor] = (link.getAttribute('href') ?? '').split('#');
+  const parts = [...runbooks.getElementById(file)?.children ?? []];
+  const isHeading = (/** @type {Element} */ part) => /^h\d$/.test(part.localName);
+  const start = Math.max(0, parts.findIndex((part) => isHeading(part) && part.textContent?.toLowerCase().replaceAll(' ', '-') === anchor));
+  const end = parts.findIndex((part, at) => at > start && isHeading(part) && part.localName <= parts[start].localName);
+  return parts.length > 0 && element('article', {}, parts.slice(start, end < 0 ? undefined : end).map(copy));
+}
 
 /** @type {(context: Context) => Promise<Content>} */
 export async function alertView({ query: { key = '' } }) {
-  runbook ??= get('page/alerts.md', new AbortController().signal).then((response) => response.text());
-  const text = await runbook.catch((error) => {
-    runbook = undefined;
+  const runbooks = await (loaded ??= load()).catch((error) => {
+    loaded = undefined;
     throw error;
   });
-  const row = text.split('\n').map((line) => line.split('|')).find((cells) => cells.length > 3 && names(cells[1], key));
+  const rows = [...runbooks.querySelectorAll('[id="alerts.md"] tr')];
+  const [, meaning, advice] = rows.find((row) => names(row.children[0], key))?.children ?? [];
   return [
-    row
-      ? [paragraph(prose(row[2])), heading('What to do'), paragraph(prose(row[3]))]
+    advice
+      ? [
+        paragraph(contentOf(meaning)), heading('What to do'), paragraph(contentOf(advice)),
+        [...advice.querySelectorAll('a')].map((link) => linked(runbooks, link)),
+      ]
       : paragraph("The alert's own text says what to do."),
     paragraph('To list or acknowledge alerts, see ', code('raft-namesrv docs alerts'), '.'),
   ];

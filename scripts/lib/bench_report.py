@@ -262,7 +262,7 @@ In the soak test, a node used at most 80 MiB of memory, 105 MiB of disk and 104 
 | fault | outage, s |
 | --- | ---: |
 | rolling restart | 0.43 |
-| replaced node | 1.06 |
+| node replaced after a silent death | 1.06 |
 | pause, partition or slow link | 1.55 |
 | majority lost for up to 13 s | 14.26 |
 

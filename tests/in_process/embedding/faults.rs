@@ -87,7 +87,8 @@ async fn client_leaves_a_cut_off_node_or_says_that_it_cannot() {
 
 #[tokio::test]
 async fn restart_waits_only_for_a_node_that_can_become_ready() {
-    let mut cluster = LocalCluster::start(3).await.unwrap();
+    let mut cluster =
+        LocalCluster::start_with(3, |node| node.set("recoveryWaitSeconds", 3600)).await.unwrap();
     (1..=3).for_each(|id| cluster.kill(id).unwrap());
     cluster.restart(1).await.unwrap();
     cluster.partition([2]).unwrap();

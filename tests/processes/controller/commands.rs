@@ -198,6 +198,6 @@ fn why_describes_a_failover_as_one() {
         crate::process::Play::start(&node.at(), &["--brokers", "1", "--replicas", "2", "--die-every", "2"]);
     crate::process::until("the winner has left its id as a slave", || {
         let why = crate::process::run(&["why", "play-broker-0", "-n", &node.at()]).stdout;
-        String::from_utf8_lossy(&why).contains("took another id, as in an election")
+        String::from_utf8_lossy(&why).contains("failover, it is the new master")
     });
 }

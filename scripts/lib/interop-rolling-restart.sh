@@ -28,7 +28,7 @@ look_up_all_the_time() {
   local one
   while :; do
     for one in "${address[@]}"; do
-      { "$BIN" route "$1" --no-discover --addr "$one" --timeout-ms 2000 2>/dev/null || true; } | tr '\n' ' '
+      { "$BIN" route "$1" --no-discover --addr "$one" --timeout-ms 2000 2>&1 || true; } | tr '\n' ' '
       echo
     done
     sleep "${2:-0}"

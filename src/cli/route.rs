@@ -90,9 +90,17 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
             .all(|lookup| lookup.is_miss || lookup.route.as_ref().is_err_and(Failure::is_unanswered))
         && args.target.format() == Format::Text
     {
+        let denying: Vec<&str> =
+            lookups.iter().filter(|lookup| lookup.is_miss).map(|lookup| &*lookup.address).collect();
         let others = lookups.iter().copied().chain(&unanswered).filter(|lookup| !lookup.is_miss);
         warn_skipped(others.filter_map(|lookup| lookup.route.as_ref().err()));
-        return Err(missing::explain(&args.topic, &miss.address, discovery::step_timeout(&args.target)).await);
+        return Err(missing::explain(
+            &args.topic,
+            &miss.address,
+            &denying,
+            discovery::step_timeout(&args.target),
+        )
+        .await);
     }
     match args.target.format() {
         Format::Json => {

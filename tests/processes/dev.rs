@@ -114,7 +114,8 @@ fn suggested_commands_work_and_no_process_is_left_behind() {
     assert!(play.status.success(), "{play:?}");
     // The simulated brokers have unregistered, so the command reports that the topic is gone.
     until("no node has the topic", || {
-        String::from_utf8(shell(dev.command("route")).stdout).unwrap().matches("code 17").count() == 3
+        let stderr = String::from_utf8(shell(dev.command("route")).stderr).unwrap();
+        stderr.lines().any(|line| line.contains("code 17") && line.matches("127.0.0.1:").count() == 3)
     });
 
     let [[_, _, first, _], _, [_, pid, last, _]] = &nodes[..] else { panic!("{nodes:?}") };

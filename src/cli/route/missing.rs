@@ -8,14 +8,16 @@ use std::time::Duration;
 /// A typo changes at most this many characters, and at most a third of the name.
 const TYPO_CHARS_MAX: usize = 2;
 
-pub(super) async fn explain(topic: &str, address: &str, timeout: Duration) -> Failure {
+/// `denying` has all nameservers that lack the topic, and `address` is one of them.
+pub(super) async fn explain(topic: &str, address: &str, denying: &[&str], timeout: Duration) -> Failure {
     // The list may be switched off.
     let names = topics::list(address, None, timeout).await.unwrap_or_default();
     let similar =
         near_miss(topic, &names).or_else(|| Some(format!("did you mean {:?}?", closest(topic, &names)?)));
     let similar = similar.map_or_else(String::new, |sentence| format!(" ({sentence})"));
     Failure::refused(format!(
-        "no route for {topic}{similar}. If it had one, `raft-namesrv why {}` shows what happened",
+        "no route for {topic} from {}: code 17, it does not exist{similar}. If it did, `raft-namesrv why {}` shows what happened",
+        denying.join(", "),
         shell_word(topic)
     ))
 }

@@ -38,6 +38,7 @@ fn missing_topic_is_reported_once_with_a_similar_name() {
     for (typed, is_similar) in [("ORDERS", true), ("odrers", true), ("order", true), ("prices", false)] {
         let route = attempt(&node, &format!("route {typed}"));
         assert_eq!((route.code, &*route.stdout, route.stderr.lines().count()), (1, "", 1), "{route:?}");
+        assert!(route.stderr.contains("code 17"), "scripts look for the code: {route:?}");
         assert!(route.stderr.contains(&format!("why {typed}`")), "{route:?}");
         assert_eq!(route.stderr.contains("\"orders\""), is_similar, "{route:?}");
     }

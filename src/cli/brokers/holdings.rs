@@ -176,7 +176,7 @@ impl Count<'_> {
             least = least.min(backlog);
             let broadcast = group.strip_suffix(BROADCAST_SUFFIX);
             if let Some(group) = broadcast
-                && !self.broker.is_connected(group).await?
+                && !self.broker.is_subscribed(group, name).await?
             {
                 continue;
             }

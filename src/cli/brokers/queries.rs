@@ -88,9 +88,15 @@ impl Broker {
         Ok(topics)
     }
 
-    pub(super) async fn is_connected(&mut self, group: &str) -> Asked<bool> {
+    /// Returns whether a connected consumer of the group reads the topic.
+    pub(super) async fn is_subscribed(&mut self, group: &str, topic: &str) -> Asked<bool> {
         let reply = self.call(request(GET_CONSUMER_CONNECTION_LIST).with("consumerGroup", group)).await?;
-        if reply.code == CONSUMER_NOT_ONLINE { Ok(false) } else { self.success(reply).map(|_| true) }
+        if reply.code == CONSUMER_NOT_ONLINE {
+            return Ok(false);
+        }
+        let body = self.success(reply)?.body;
+        Ok(table(&String::from_utf8_lossy(&body), "subscriptionTable", |reader| reader.skip())?
+            .contains_key(topic))
     }
 
     /// Before 5.3.0, these are only the writable queues.

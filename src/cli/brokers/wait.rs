@@ -34,28 +34,43 @@ pub(super) async fn run(
         operate::print(&report, target)?;
     }
     let check = Operation { dry_run: true, reason: None, ..drain };
-    let begun = Instant::now();
-    // A new drain reaches the routes only after its proposal.
-    let mut age = Some(report.drained_for.filter(|_| !report.changed).unwrap_or_default());
-    while let Some(drained_for) = age {
-        let left = limit.saturating_sub(begun.elapsed());
-        let waited = wait(left, drained_for, async || ask(name, is_retiring, target).await).await;
-        waited
-            .map_err(|why| Failure::refused(format!("{name} stays drained, but must keep running: {why}")))?;
+    let recheck = async || {
         let now = operate::execute(&check, target).await?;
         if now.changed {
             return Err(Failure::refused(format!(
                 "{name} was undrained meanwhile; see `raft-namesrv why {name}`"
             )));
         }
-        // The drain may have ended and begun again.
-        age = now.drained_for.filter(|age| *age < ROUTES_POLLED_WITHIN);
-    }
+        Ok(now.drained_for)
+    };
+    // A new drain reaches the routes only after its proposal.
+    let age = report.drained_for.filter(|_| !report.changed).unwrap_or_default();
+    wait_and_recheck(name, limit, age, async || ask(name, is_retiring, target).await, recheck).await?;
     report.summary = format!("{name} may be {}", if is_retiring { "retired" } else { "restarted" });
     match target.format() {
         Format::Text => Ok(output::line(&report.summary)?),
         Format::Json => Ok(output::json(&report)?),
     }
+}
+
+/// Waits once more if `recheck` finds the drain too young, since it may have ended and begun again. Only once, because
+/// a drain that was dated by a clock that ran ahead stays young.
+async fn wait_and_recheck(
+    name: &str,
+    limit: Duration,
+    mut age: Duration,
+    mut ask: impl AsyncFnMut() -> Asked<Holdings>,
+    recheck: impl AsyncFn() -> Result<Option<Duration>, Failure>,
+) -> Result<(), Failure> {
+    let begun = Instant::now();
+    for _ in 0..2 {
+        let waited = wait(limit.saturating_sub(begun.elapsed()), age, &mut ask).await;
+        waited
+            .map_err(|why| Failure::refused(format!("{name} stays drained, but must keep running: {why}")))?;
+        let Some(young) = recheck().await?.filter(|age| *age < ROUTES_POLLED_WITHIN) else { break };
+        age = young;
+    }
+    Ok(())
 }
 
 async fn ask(name: &str, is_retiring: bool, target: &Target) -> Asked<Holdings> {
@@ -152,6 +167,23 @@ mod tests {
             if (10..40).contains(&second) { Err(NoAnswer::Passing("down".into())) } else { holds(1, false) }
         };
         assert_eq!(outcome(restarts).await, (46, String::new()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn young_drain_is_awaited_again_but_not_forever() {
+        for (reported, seconds) in [(None, 32), (Some(32), 32), (Some(20), 44), (Some(0), 64)] {
+            let (begun, recheck) = (Instant::now(), async || Ok(reported.map(Duration::from_secs)));
+            wait_and_recheck(
+                "a",
+                Duration::from_secs(100),
+                Duration::ZERO,
+                async || holds(1, false),
+                recheck,
+            )
+            .await
+            .unwrap();
+            assert_eq!(begun.elapsed().as_secs(), seconds);
+        }
     }
 
     #[tokio::test(start_paused = true)]

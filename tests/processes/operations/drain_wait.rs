@@ -145,7 +145,9 @@ impl Store {
             202 => {
                 format!(r#"{{"offsetTable":{{{{"queueId":0}}:{{"maxOffset":{max},"minOffset":{min}}}}}}}"#)
             }
-            203 if request.field("consumerGroup") == Some("live") => String::new(),
+            203 if request.field("consumerGroup") == Some("live") => {
+                r#"{"subscriptionTable":{"t":{}}}"#.to_owned()
+            }
             203 => return RemotingCommand::request(206, 0),
             _ => return RemotingCommand::request(3, 0),
         };
@@ -192,6 +194,7 @@ fn messages_that_nobody_will_read_do_not_block() {
         (Store { offsets: r#""t@g":{0:5},"t@gone@broadcast":{0:1}"#, ..READ }, nothing),
         (Store { offsets: r#""t@gone@broadcast":{0:1}"#, ..READ }, "no group has read (4)"),
         (Store { offsets: r#""t@g":{0:5},"t@live@broadcast":{0:1}"#, ..READ }, "live has not read (4)"),
+        (Store { topic: "u", offsets: r#""u@g":{0:5},"u@live@broadcast":{0:1}"#, ..READ }, nothing),
         (Store { topic: "C_REPLY_TOPIC", ..READ }, nothing),
         (Store { topic: "MY_REPLY_TOPIC", ..READ }, "no group has read (5)"),
         (Store { topic: "RMQ_SYS_TRACE_TOPIC", ..READ }, nothing),

@@ -28,7 +28,7 @@ const PAGES: &[Page] = pages![
     "deployment.md",
     "design/README.md",
     "design/build.md",
-    "design/identity.md",
+    "design/consensus.md",
     "design/memory.md",
     "embedding.md",
     "fast-failover.md",
@@ -64,6 +64,7 @@ const ALIASES: &[(&str, &str)] = &[
     ("damaged-snapshot", "data-directory"),
     ("deploy", "deployment"),
     ("embed", "embedding"),
+    ("identity", "consensus"),
     ("missing-route", "troubleshoot"),
 ];
 

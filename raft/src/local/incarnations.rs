@@ -4,7 +4,7 @@
 //! process ID. Every node remembers the latest incarnation of each other member, and what that member has
 //! acknowledged to it. A process whose counter, vote or log has gone backwards is running on an older copy of
 //! the directory. It may have forgotten votes and entries that it acknowledged, so it is fenced and never
-//! votes again. See `docs/design/identity.md`.
+//! votes again. See `docs/design/consensus.md`.
 
 use crate::api::Directory;
 use parking_lot::{Mutex, MutexGuard};

@@ -4,7 +4,7 @@
 //! A build supports every version up to [`ClusterVersion::KNOWN`]. The cluster's version is part of the
 //! tables. The leader raises it once all members support a newer one, and it never decreases. A feature is
 //! used only after the cluster reaches its version, so no member receives data that it cannot read. See
-//! `docs/design/formats.md`.
+//! `docs/design/storage.md`.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -30,6 +30,7 @@ const PAGES: &[Page] = pages![
     "design/build.md",
     "design/consensus.md",
     "design/memory.md",
+    "design/registration.md",
     "design/storage.md",
     "embedding.md",
     "fast-failover.md",

@@ -1,7 +1,7 @@
 //! The binary's global allocator. The library does not install one.
 //!
 //! jemalloc is used because glibc's allocator returns the memory of each large registration to the kernel and
-//! faults it back in for the next one (docs/design/memory.md).
+//! faults it back in for the next one (docs/design/serving.md).
 
 use std::ffi::{CStr, c_char};
 use std::sync::atomic::AtomicPtr;

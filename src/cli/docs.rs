@@ -29,8 +29,8 @@ const PAGES: &[Page] = pages![
     "design/README.md",
     "design/build.md",
     "design/consensus.md",
-    "design/memory.md",
     "design/registration.md",
+    "design/serving.md",
     "design/storage.md",
     "embedding.md",
     "fast-failover.md",
@@ -67,6 +67,7 @@ const ALIASES: &[(&str, &str)] = &[
     ("deploy", "deployment"),
     ("embed", "embedding"),
     ("identity", "consensus"),
+    ("memory", "serving"),
     ("missing-route", "troubleshoot"),
 ];
 

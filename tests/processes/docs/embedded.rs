@@ -64,6 +64,7 @@ fn old_names_and_aliases_find_their_pages() {
         ("docs/runbooks/damaged-snapshot.md", "docs/runbooks/data-directory.md"),
         ("missing-route", "docs/troubleshoot.md"),
         ("identity", "docs/design/consensus.md"),
+        ("memory", "docs/design/serving.md"),
         ("quick-start", "README.md"),
         ("deploy", "docs/deployment.md"),
         ("embed", "docs/embedding.md"),

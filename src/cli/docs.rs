@@ -29,6 +29,7 @@ const PAGES: &[Page] = pages![
     "design/README.md",
     "design/build.md",
     "design/consensus.md",
+    "design/elections.md",
     "design/registration.md",
     "design/serving.md",
     "design/storage.md",

@@ -1,5 +1,5 @@
 //! The fence of a planned switchover, as pure functions. The master is told of a member that no broker has, so it
-//! cannot acknowledge another message. `docs/design/controller.md` gives the reasons.
+//! cannot acknowledge another message. `docs/design/elections.md` gives the reasons.
 
 use super::candidacy::Target;
 use super::election::{self, Update};

@@ -16,7 +16,7 @@
 //! - `brokers`: the questions to brokers, which `inquiry`, `topics`, `fence_probe` and `stopping_masters` ask.
 //! - `operations`, `switchover`, `maintenance`, `status`, `alerts`: what operators do and see.
 //!
-//! `docs/design/controller.md` gives the reasons.
+//! `docs/design/elections.md` gives the reasons.
 
 mod alerts;
 mod brokers;

@@ -239,7 +239,7 @@ fn election_result(seen: &Observed<'_>, result: Result<Update, NoElection>) -> D
 }
 
 /// A refusal here raises no set epoch, so something else must end the master's wait for its proposal.
-/// `docs/design/controller.md` lists what does.
+/// `docs/design/elections.md` lists what does.
 fn check_set(seen: &Observed<'_>, master: i64, master_epoch: i32, set: &SyncStateSet) -> Result<(), Reply> {
     let group = &*seen.group;
     let failed = |remark: &'static str| Err(Reply::refused(result::CONTROLLER_ALTER_FAILED, remark));

@@ -1,4 +1,4 @@
-//! Deliberate bugs that prove the simulation catches what it claims to (`docs/design/deliberate-bugs.md`).
+//! Deliberate bugs that prove the simulation catches what it claims to (`docs/design/build.md`).
 //!
 //! They can be enabled only with the `test-kit` feature, which only dev-dependencies turn on. Without it,
 //! [`Bug::is_on`] is the constant `false`. Enabling a bug takes a function call, so no flag, environment

@@ -1,5 +1,5 @@
 //! Each deliberate bug must violate an invariant within a bounded number of seeds
-//! (`docs/design/deliberate-bugs.md`).
+//! (`docs/design/build.md`).
 
 use crate::controlled::has_controller;
 use crate::run;

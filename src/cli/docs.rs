@@ -42,7 +42,6 @@ const PAGES: &[Page] = pages![
     "metrics.md",
     "monitoring.md",
     "operate.md",
-    "restart-brokers.md",
     "runbooks/README.md",
     "runbooks/alerts.md",
     "runbooks/backup.md",
@@ -70,6 +69,7 @@ const ALIASES: &[(&str, &str)] = &[
     ("identity", "consensus"),
     ("memory", "serving"),
     ("missing-route", "troubleshoot"),
+    ("restart-brokers", "operate"),
 ];
 
 #[derive(Debug, clap::Args)]

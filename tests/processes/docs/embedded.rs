@@ -65,6 +65,7 @@ fn old_names_and_aliases_find_their_pages() {
         ("missing-route", "docs/troubleshoot.md"),
         ("identity", "docs/design/consensus.md"),
         ("memory", "docs/design/serving.md"),
+        ("restart-brokers", "docs/operate.md"),
         ("quick-start", "README.md"),
         ("deploy", "docs/deployment.md"),
         ("embed", "docs/embedding.md"),

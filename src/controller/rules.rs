@@ -182,7 +182,7 @@ fn register(seen: &Observed<'_>, cluster: &Name, id: Option<i64>, address: &Name
         }
     };
     let mut restart = election::record_restart(&seen.with_group(Arc::new(group.clone())), id);
-    // A move implies a restart, and says more.
+    // Record the address change in the history, since it implies the restart.
     if let (Some(Update { change: shown @ GroupChange::Restarted { .. }, .. }), Some(moved)) =
         (&mut restart, &change)
     {

@@ -54,7 +54,7 @@ pub struct Parts<P> {
     pub brokers: Option<Arc<dyn Brokers>>,
 }
 
-/// What only a node on a real machine has more than a default of.
+/// The resources of a real machine. Simulated nodes use defaults instead.
 pub(crate) struct Machine<'a> {
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) http_address: Option<SocketAddr>,

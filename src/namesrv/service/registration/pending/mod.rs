@@ -78,7 +78,7 @@ struct PendingRegistration {
     tally: Option<Arc<Tally>>,
     /// The connection was settled when the registration arrived.
     was_settled: bool,
-    /// A broker can send an old table under the version that follows a deletion, so this calls for another look.
+    /// The registration brings back a deleted topic. It may be an old table under a new version, so it settles nothing.
     has_restored_topic: bool,
     conclusion: Conclusion,
     /// A proposal has changed the table.

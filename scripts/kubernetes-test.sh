@@ -115,7 +115,11 @@ go_on
 
 check 'helm lint accepts the chart' helm lint --strict "$chart"
 check '  which refuses a misspelt value' prints 'replica.* not allowed' helm template "$chart" --set replica=5
-check '  and takes a numeric tag' prints 'raft-namesrv:20261229$' helm template "$chart" --set-json image.tag=20261229
+for tag in 0123456 1.10 20261229 0 no; do
+  echo "image: {tag: $tag}" >"$work/tag.yaml"
+  check "  and the tag $tag in a file without quotes" prints 'put the tag in quotes' helm template "$chart" --values "$work/tag.yaml"
+  check '    but takes it from --set' prints "raft-namesrv:$tag\$" helm template "$chart" --set "image.tag=$tag"
+done
 check 'the API server accepts the chart with all values set' all_values_are_valid
 check '  and the plain manifests' server_accepts "$manifests/raft-namesrv.yaml"
 check '  also those for backups' server_accepts "$manifests/backup.yaml"

@@ -103,6 +103,8 @@ fn deployment_starts_a_cluster_and_takes_a_backup() {
         page.replace(&format!("{name}.example:10076"), &host.http);
     }
     page.run("(umask 077; head", "");
+    page.replace("sudo ", "");
+    page.run("sudo install", "");
     let serve = page.next("raft-namesrv serve").command;
     let _nodes = hosts.each_ref().map(|host| page.serve(&serve, host));
     page.run("raft-namesrv status", "the failure of one voter is tolerated");

@@ -2,6 +2,7 @@
 
 mod faults;
 mod host;
+mod manual;
 mod simulated_broker;
 mod typed_client;
 mod watch;

@@ -71,7 +71,24 @@ fn shell_blocks_are_console_blocks() {
         let fences: Vec<_> = (0..lines.len()).filter(|at| lines[*at].starts_with("```")).collect();
         for opening in fences.into_iter().step_by(2) {
             let is_console = lines[opening] == "```console" && lines[opening + 1].starts_with("$ ");
-            assert!(is_console || lines[opening] == "```properties", "{page}:{}", opening + 1);
+            assert!(
+                is_console || matches!(lines[opening], "```properties" | "```rust"),
+                "{page}:{}",
+                opening + 1
+            );
+        }
+    }
+}
+
+#[test]
+fn first_rust_example_is_taken_from_a_test() {
+    let test = read("tests/in_process/embedding/manual.rs");
+    let example =
+        |page| read(page).split_once("```rust\n").unwrap().1.split_once("```").unwrap().0.to_owned();
+    assert_eq!(example("docs/embedding.md"), test.split_once("\n\n").unwrap().1);
+    for page in ["README.md", "README.zh-CN.md"] {
+        for line in example(page).lines() {
+            assert!(test.contains(line.split("//").next().unwrap().trim()), "{page}: {line}");
         }
     }
 }

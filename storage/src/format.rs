@@ -10,6 +10,7 @@ use bincode::error::DecodeError;
 use bincode::serde::BorrowCompat;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::hint::select_unpredictable;
 use std::io::{self, Write};
 
 /// The format number, which is the first byte of every encoded value.
@@ -108,6 +109,23 @@ fn encode_bytes<T: Serialize>(
         Err(_) if out.full => Err(FormatError::TooLarge { what, bytes_max }),
         Err(e) => Err(FormatError::Broken { what, reason: e.to_string() }),
     }
+}
+
+/// Appends numbers as [`encode`] writes them. A snapshot has millions of mixed sizes, and bincode's branch on
+/// the size is mispredicted for many.
+pub(crate) fn append_numbers(out: &mut Vec<u8>, numbers: impl ExactSizeIterator<Item = u32>) {
+    /// Precedes a `u16`, and one more precedes a `u32`. Smaller numbers are a single byte.
+    const U16_TAG: u64 = 251;
+    const NUMBER_BYTES_MAX: usize = 5;
+    let mut end = out.len();
+    out.resize(end + NUMBER_BYTES_MAX * numbers.len(), 0);
+    for number in numbers.map(u64::from) {
+        let (is_tagged, is_wide) = (number >= U16_TAG, number > u64::from(u16::MAX));
+        let bytes = select_unpredictable(is_tagged, number << 8 | (U16_TAG + u64::from(is_wide)), number);
+        out[end..end + NUMBER_BYTES_MAX].copy_from_slice(&bytes.to_le_bytes()[..NUMBER_BYTES_MAX]);
+        end += 1 + 2 * (usize::from(is_tagged) + usize::from(is_wide));
+    }
+    out.truncate(end);
 }
 
 /// A buffer that rejects writes beyond a size limit.
@@ -227,6 +245,14 @@ mod tests {
         encoded.extend_from_slice(&bytes.to_le_bytes());
         encoded.resize(encoded.len() + after, b'a');
         encoded
+    }
+
+    #[test]
+    fn appended_numbers_match_bincode() {
+        let numbers: Vec<u32> = (0..70_000).chain([u32::MAX, 0, 1 << 24, 251, 250, u32::MAX]).collect();
+        let mut appended = encode("length", &numbers.len()).unwrap();
+        append_numbers(&mut appended, numbers.iter().copied());
+        assert!(appended == encode("numbers", &numbers).unwrap());
     }
 
     #[test]

@@ -59,6 +59,7 @@ impl Hasher {
 }
 
 impl Sink for Hasher {
+    #[inline]
     fn bytes(&mut self, bytes: &[u8]) {
         if self.block.len() + bytes.len() > BLOCK_BYTES {
             self.state.write(&self.block);

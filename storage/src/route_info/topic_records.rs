@@ -14,6 +14,8 @@ use std::ops::Range;
 
 /// The variant index of [`Record::Topic`].
 const TOPIC_VARIANT: u8 = 4;
+/// The variant index of [`Record::CompactTopic`].
+const COMPACT_TOPIC_VARIANT: u8 = 25;
 
 impl RouteInfo {
     pub(super) fn topic_records(&self) -> Box<dyn Iterator<Item = Encoded> + Send + '_> {
@@ -33,10 +35,18 @@ impl RouteInfo {
             let mut previous = 0;
             let numbers = topic.ids.iter().map(|id| numbers[id.index()]);
             let distances = numbers.map(|number| number - std::mem::replace(&mut previous, number));
-            Record::CompactTopic(topic.name.clone(), topic.version, distances.collect())
+            encode_compact(topic, distances)
         });
-        Box::new(values.chain(topics).map(encode_record))
+        Box::new(values.map(encode_record).chain(topics))
     }
+}
+
+/// Encodes a topic exactly like a [`Record::CompactTopic`].
+fn encode_compact(topic: Row<'_>, distances: impl ExactSizeIterator<Item = u32>) -> Encoded {
+    let mut record =
+        format::encode(RECORD, &(COMPACT_TOPIC_VARIANT, topic.name, topic.version, distances.len()))?;
+    format::append_numbers(&mut record, distances);
+    format::check_size(RECORD, record.len() - 1).map(|()| record)
 }
 
 /// Encodes a topic exactly like a [`Record::Topic`], without expanding it first.

@@ -5,6 +5,7 @@
 //! loaded a snapshot.
 
 use crate::command::{Name, QueueConfig};
+use foldhash::HashMap;
 use imbl::{OrdMap, Vector};
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -157,7 +158,18 @@ impl QueueDataPool {
         queues: impl Iterator<Item = QueueConfig>,
     ) -> Vec<QueueDataId> {
         let mut of_broker = self.by_broker.get(broker).cloned().unwrap_or_default();
-        let ids: Vec<_> = queues.map(|queue| self.acquire_in(&mut of_broker, broker, queue, 1)).collect();
+        // Counting in a plain map first saves a change of the persistent one per topic.
+        let mut counts: HashMap<QueueConfig, (QueueDataId, usize)> = HashMap::default();
+        let count = |queue| {
+            let first = || (self.acquire_in(&mut of_broker, broker, queue, 0), 0);
+            let (id, topics) = counts.entry(queue).or_insert_with(first);
+            *topics += 1;
+            *id
+        };
+        let ids: Vec<_> = queues.map(count).collect();
+        for (queue, (_, topics)) in counts {
+            self.acquire_in(&mut of_broker, broker, queue, topics);
+        }
         if !ids.is_empty() {
             self.by_broker.insert(broker.clone(), of_broker);
         }

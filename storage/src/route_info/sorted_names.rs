@@ -68,7 +68,9 @@ impl SortedNames {
     /// Like [`Self::search`], for a name that sorts after the first `from` names, usually not far.
     pub(super) fn search_from(&self, from: usize, name: &str) -> Result<usize, usize> {
         self.search_by(name, |wanted| {
-            from + self.keys[from..].iter().take_while(|key| **key < wanted).count()
+            let (strides, _) = self.keys[from..].as_chunks::<STRIDE>();
+            let start = from + STRIDE * strides.iter().take_while(|keys| keys[STRIDE - 1] < wanted).count();
+            start + self.keys[start..].iter().take(STRIDE).filter(|key| **key < wanted).count()
         })
     }
 

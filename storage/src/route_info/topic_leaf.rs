@@ -2,19 +2,20 @@
 //!
 //! One registration changes a few rows in most leaves, and readers hold the previous ones. Copying each leaf would
 //! make a registration cost as much as the whole table. A leaf therefore shares a *base* with its predecessors, and
-//! owns only a *patch* of the rows that have changed since. A patch that has grown large is merged into a new base.
+//! owns only a *patch*, to which changed rows are appended. A patch that has grown large is merged into a new base.
 
 use super::Topic;
 use super::queue_data::QueueDataId;
 use super::sorted_names::{SortedNames, touch};
 use crate::Position;
 use crate::command::Name;
+use std::hint::black_box;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 /// The size of a row without its name and ids.
 pub(super) const ROW_BYTES: usize = size_of::<RowHead>();
-/// At most one in this many rows is patched. That bounds both the copying and the outdated rows in the base.
+/// A patch has at most one row for this many in the base. That bounds both the copying and the outdated rows.
 const ROWS_PER_PATCHED_ROW: usize = 4;
 
 /// One topic, borrowed from its leaf.
@@ -29,9 +30,11 @@ pub(super) struct Row<'a> {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Leaf {
     base: Arc<Base>,
-    /// One bit for each row that `patch` replaces.
-    patched: u128,
+    /// For each row, its place in `patch` counted from 1, or 0 if the base is current. Empty without a patch.
+    patched: Box<[u8]>,
     patch: Rows,
+    /// The number of ids in the current rows.
+    pairs: usize,
     /// The rows in the form of the deprecated accessors, built on first use.
     pub(super) expanded: OnceLock<Box<[Topic]>>,
 }
@@ -67,15 +70,14 @@ pub(super) struct Edits {
     places: Vec<Range<usize>>,
     /// For each name, its new row. An empty one is removed.
     rows: Rows,
-    /// The rows of the new leaf. They are collected here, so that the leaf allocates exactly what it needs.
-    merged: Rows,
 }
 
 impl Leaf {
     fn new(names: Arc<SortedNames>, rows: Rows) -> Self {
         Self {
+            pairs: rows.ids.len(),
             base: Arc::new(Base { names, rows }),
-            patched: 0,
+            patched: Box::default(),
             patch: Rows::default(),
             expanded: OnceLock::new(),
         }
@@ -83,6 +85,10 @@ impl Leaf {
 
     pub(super) fn names(&self) -> &SortedNames {
         &self.base.names
+    }
+
+    pub(super) fn pairs(&self) -> usize {
+        self.pairs
     }
 
     pub(super) fn position(&self, name: &str) -> Option<usize> {
@@ -97,12 +103,8 @@ impl Leaf {
         (0..self.names().len()).map(|index| self.row(index))
     }
 
-    fn row(&self, index: usize) -> Row<'_> {
-        let (rows, at) = if self.patched & bit(index) == 0 {
-            (&self.base.rows, index)
-        } else {
-            (&self.patch, self.patched_before(index))
-        };
+    pub(super) fn row(&self, index: usize) -> Row<'_> {
+        let (rows, at) = self.place(index);
         let head = rows.heads[at];
         Row {
             name: &self.names()[index],
@@ -111,8 +113,19 @@ impl Leaf {
         }
     }
 
-    fn patched_before(&self, index: usize) -> usize {
-        (self.patched & bit(index).wrapping_sub(1)).count_ones() as usize
+    /// Returns where the current value of a row is stored.
+    #[inline]
+    fn place(&self, index: usize) -> (&Rows, usize) {
+        match self.patched.get(index) {
+            None | Some(0) => (&self.base.rows, index),
+            Some(place) => (&self.patch, usize::from(place - 1)),
+        }
+    }
+
+    /// Returns the ids of the only row in `rows`, or none if that range is empty.
+    #[inline]
+    fn ids(&self, rows: &Range<usize>) -> &[QueueDataId] {
+        rows.clone().next().map(|index| self.place(index)).map_or(&[], |(rows, at)| rows.ids(at))
     }
 
     /// Returns a leaf with the rows of `names` rewritten, as [`super::topic_table::TopicTable::update`] describes.
@@ -125,38 +138,74 @@ impl Leaf {
     ) -> Self {
         edits.places.clear();
         edits.rows.clear();
-        let (mut done, mut patched, mut keeps_names) = (0, self.patched, true);
-        for (edit, name) in names.iter().enumerate() {
+        let mut done = 0;
+        edits.places.extend(names.iter().map(|name| {
             let found = self.names().search_from(done, name);
             let index = found.unwrap_or_else(|index| index);
             done = index + usize::from(found.is_ok());
-            let old = if found.is_ok() { self.row(index).ids } else { &[] };
+            index..done
+        }));
+        // In loops of their own, the cache misses of different rows overlap.
+        for place in &edits.places {
+            black_box(self.base.rows.offset(place.start) + self.base.rows.offset(place.end));
+        }
+        let old_rows: Vec<_> = edits.places.iter().map(|place| self.ids(place)).collect();
+        for old in &old_rows {
+            black_box((old.first().copied(), old.get(old.len() / 2).copied(), old.last().copied()));
+        }
+        let (mut pairs, mut keeps_names) = (self.pairs, true);
+        for (name, old) in names.iter().zip(old_rows) {
+            let start = edits.rows.ids.len();
             let version = rewrite(name, old, &mut edits.rows.ids);
             edits.rows.end_row(version);
-            edits.places.push(index..done);
-            keeps_names &= found.is_ok() && !edits.rows.ids(edit).is_empty();
-            patched |= bit(index);
+            keeps_names &= !old.is_empty() && edits.rows.ids.len() > start;
+            pairs -= old.len();
         }
-        let len = self.names().len();
-        let is_small =
-            len <= u128::BITS as usize && patched.count_ones() as usize <= len.div_ceil(ROWS_PER_PATCHED_ROW);
-        if keeps_names && is_small {
-            let patch = edits.merge(len, |rows, to| {
-                to.append(&self.patch, self.patched_before(rows.start)..self.patched_before(rows.end))
-            });
-            return Self { base: Arc::clone(&self.base), patched, patch, expanded: OnceLock::new() };
+        pairs += edits.rows.ids.len();
+        if !keeps_names {
+            return self.merged(Arc::new(edits.merge_names(self.names(), names)), edits, pairs);
         }
-        let names = if keeps_names {
-            Arc::clone(&self.base.names)
-        } else {
-            Arc::new(edits.merge_names(self.names(), names))
-        };
-        Self::new(names, edits.merge(len, |rows, to| self.copy(rows, to)))
+        self.with_patch(edits, pairs)
+            .unwrap_or_else(|| self.merged(Arc::clone(&self.base.names), edits, pairs))
+    }
+
+    /// Returns a leaf with `edits` appended to its patch, unless that would be too large.
+    fn with_patch(&self, edits: &Edits, pairs: usize) -> Option<Self> {
+        let (len, kept, added) = (self.names().len(), self.patch.heads.len(), edits.places.len());
+        let ids = self.patch.ids.len() + edits.rows.ids.len();
+        // Ids count too, because one wide row that changes again and again could outgrow the base.
+        if kept + added > len.div_ceil(ROWS_PER_PATCHED_ROW) || ids > pairs {
+            return None;
+        }
+        let mut patched = if kept == 0 { vec![0; len].into() } else { self.patched.clone() };
+        for (row, place) in edits.places.iter().zip(kept + 1..) {
+            patched[row.start] = u8::try_from(place).ok()?;
+        }
+        let mut patch = Rows::with_capacity(kept + added, ids);
+        patch.append(&self.patch, 0..kept);
+        patch.append(&edits.rows, 0..added);
+        Some(Self { base: Arc::clone(&self.base), patched, patch, pairs, expanded: OnceLock::new() })
+    }
+
+    /// Returns a leaf whose new base includes the patch and `edits`.
+    fn merged(&self, names: Arc<SortedNames>, edits: &Edits, pairs: usize) -> Self {
+        let mut rows = Rows::with_capacity(names.len(), pairs);
+        let mut done = 0;
+        for (edit, place) in edits.places.iter().enumerate() {
+            self.copy(done..place.start, &mut rows);
+            if !edits.rows.ids(edit).is_empty() {
+                rows.append(&edits.rows, edit..edit + 1);
+            }
+            done = place.end;
+        }
+        self.copy(done..self.names().len(), &mut rows);
+        Self::new(names, rows)
     }
 
     /// Returns a leaf with only these rows.
     pub(super) fn part(&self, rows: Range<usize>) -> Self {
-        let mut part = Rows::default();
+        let pairs = rows.clone().map(|index| self.row(index).ids.len()).sum();
+        let mut part = Rows::with_capacity(rows.len(), pairs);
         self.copy(rows.clone(), &mut part);
         Self::new(Arc::new(SortedNames::new(self.names()[rows].to_vec())), part)
     }
@@ -164,60 +213,23 @@ impl Leaf {
     /// Appends the current value of each row.
     fn copy(&self, rows: Range<usize>, to: &mut Rows) {
         let mut done = rows.start;
-        let mut patched = self.patched & !bit(rows.start).wrapping_sub(1);
-        while patched != 0 && (patched.trailing_zeros() as usize) < rows.end {
-            let index = patched.trailing_zeros() as usize;
-            let at = self.patched_before(index);
+        let places = self.patched.get(rows.clone()).unwrap_or_default();
+        for (index, place) in rows.clone().zip(places).filter(|(_, place)| **place > 0) {
             to.append(&self.base.rows, done..index);
-            to.append(&self.patch, at..at + 1);
-            patched ^= bit(index);
+            to.append(&self.patch, usize::from(place - 1)..usize::from(*place));
             done = index + 1;
         }
         to.append(&self.base.rows, done..rows.end);
     }
-}
 
-/// Reads into the CPU cache what an update of these names in these leaves will need.
-///
-/// Updating one leaf after another waits for memory at each pointer. Each loop here follows one pointer in all
-/// leaves, so that the waits overlap.
-pub(super) fn preload<'a>(leaves: impl Iterator<Item = (&'a Leaf, &'a [&'a Name])>) {
-    let leaves: Vec<_> =
-        leaves.filter(|(leaf, names)| names.len() * ROWS_PER_PATCHED_ROW <= leaf.names().len()).collect();
-    for (leaf, _) in &leaves {
-        leaf.names().preload();
-        touch(&leaf.patch.heads);
-        touch(&leaf.patch.ids);
+    /// Reads into the CPU cache what an update needs first.
+    pub(super) fn preload(&self) {
+        self.names().preload();
+        touch(&self.patched);
     }
-    let mut places = Vec::with_capacity(leaves.iter().map(|(_, names)| names.len()).sum());
-    for (leaf, names) in leaves {
-        places.extend(names.iter().filter_map(|name| Some((&leaf.base.rows, leaf.position(name)?))));
-    }
-    let rows: Vec<_> = places.iter().map(|(rows, index)| rows.ids(*index)).collect();
-    rows.into_iter().for_each(touch);
-}
-
-/// Returns a row's bit in [`Leaf::patched`], or zero if there is none for it.
-fn bit(index: usize) -> u128 {
-    if index < u128::BITS as usize { 1 << index } else { 0 }
 }
 
 impl Edits {
-    /// Returns the new rows, and between them what `keep` appends for each untouched range of the `len` old ones.
-    fn merge(&mut self, len: usize, keep: impl Fn(Range<usize>, &mut Rows)) -> Rows {
-        self.merged.clear();
-        let mut done = 0;
-        for (edit, place) in self.places.iter().enumerate() {
-            keep(done..place.start, &mut self.merged);
-            if !self.rows.ids(edit).is_empty() {
-                self.merged.append(&self.rows, edit..edit + 1);
-            }
-            done = place.end;
-        }
-        keep(done..len, &mut self.merged);
-        self.merged.clone()
-    }
-
     fn merge_names(&self, old: &[Name], edited: &[&Name]) -> SortedNames {
         let mut names =
             Vec::with_capacity(old.len() + self.places.iter().filter(|place| place.is_empty()).count());
@@ -235,6 +247,10 @@ impl Edits {
 }
 
 impl Rows {
+    fn with_capacity(rows: usize, ids: usize) -> Self {
+        Self { heads: Vec::with_capacity(rows), ids: Vec::with_capacity(ids) }
+    }
+
     fn ids(&self, index: usize) -> &[QueueDataId] {
         &self.ids[self.offset(index)..self.offset(index + 1)]
     }
@@ -244,6 +260,7 @@ impl Rows {
         index.checked_sub(1).map_or(0, |previous| self.heads[previous].end as usize)
     }
 
+    #[inline]
     fn append(&mut self, source: &Self, rows: Range<usize>) {
         if rows.is_empty() {
             return;
@@ -266,7 +283,7 @@ impl Rows {
     }
 }
 
-/// A leaf holds a few rows plus part of one command, which is far fewer than 2³² ids.
+/// A leaf holds a bounded number of ids plus part of one command, which is far fewer than 2³².
 fn to_offset(len: usize) -> u32 {
     u32::try_from(len).unwrap_or(u32::MAX)
 }

@@ -7,15 +7,17 @@
 
 use super::queue_data::QueueDataId;
 use super::sorted_names::SortedNames;
-use super::topic_leaf::{Edits, Leaf, ROW_BYTES, Row, preload};
+use super::topic_leaf::{Edits, Leaf, ROW_BYTES, Row};
 use crate::Position;
 use crate::command::Name;
 use std::ops::Range;
 use std::sync::Arc;
 
-// Both limits are low in tests, so that small tables are deep trees.
-/// Maximum rows in a leaf.
-const ROWS_MAX: usize = if cfg!(test) { 3 } else { 128 };
+// The limits are low in tests, so that small tables are deep trees.
+/// Maximum rows in a leaf. A registration visits most leaves, and each visit costs cache misses and allocations.
+const ROWS_MAX: usize = if cfg!(test) { 3 } else { 512 };
+/// A leaf with more ids is split too, so that a new topic among wide rows copies little.
+const PAIRS_MAX: usize = if cfg!(test) { 8 } else { 16 << 10 };
 /// Maximum children of a branch.
 const CHILDREN_MAX: usize = if cfg!(test) { 3 } else { 32 };
 
@@ -65,7 +67,7 @@ impl TopicTable {
     pub(super) fn bytes_copied_by(&self, rows: usize) -> usize {
         let Totals { topics, pairs, .. } = self.totals;
         let row_bytes = ROW_BYTES + size_of::<QueueDataId>() * pairs / topics.max(1);
-        rows.saturating_mul(ROWS_MAX).min(topics) * row_bytes
+        rows.saturating_mul(rows_per_leaf(topics, pairs)).min(topics) * row_bytes
     }
 
     pub(super) fn get(&self, name: &str) -> Option<Row<'_>> {
@@ -88,10 +90,13 @@ impl TopicTable {
 
     /// Returns a lookup function for names in ascending order, which stays in a leaf for as long as it can.
     pub(super) fn ascending_lookup<'a>(&'a self) -> impl FnMut(&Name) -> Option<Row<'a>> {
-        let mut current: Option<&Leaf> = None;
+        let mut previous: Option<(&Leaf, usize)> = None;
         move |name| {
-            let same = current.filter(|leaf| leaf.names().last().is_some_and(|last| name <= last));
-            current.insert(same.unwrap_or_else(|| self.leaf_for(name))).get(name)
+            let same = previous.filter(|(leaf, _)| leaf.names().last().is_some_and(|last| name <= last));
+            let (leaf, from) = same.unwrap_or_else(|| (self.leaf_for(name), 0));
+            let found = leaf.names().search_from(from, name);
+            previous = Some((leaf, found.unwrap_or_else(|index| index)));
+            found.ok().map(|index| leaf.row(index))
         }
     }
 
@@ -137,6 +142,11 @@ impl TopicTable {
     }
 }
 
+/// Returns how many rows fit in a leaf, if `rows` of them have `pairs` ids.
+fn rows_per_leaf(rows: usize, pairs: usize) -> usize {
+    (PAIRS_MAX.saturating_mul(rows) / pairs.max(1)).clamp(1, ROWS_MAX)
+}
+
 type Rewrite<'a> = dyn FnMut(usize, &[QueueDataId], &mut Vec<QueueDataId>) -> Position + 'a;
 
 /// The state of one [`TopicTable::update`].
@@ -160,11 +170,13 @@ fn update_node(node: &mut Arc<Node>, names: &[&Name], batch: &mut Batch<'_>) -> 
             totals.replace(name, old.len(), new.len() - start);
             version
         });
-        if leaf.names().len() > ROWS_MAX {
+        let len = leaf.names().len();
+        let rows_max = rows_per_leaf(len, leaf.pairs());
+        if len > rows_max {
             let part = |rows: Range<usize>| {
                 (leaf.names()[rows.start].clone(), Arc::new(Node::Leaf(leaf.part(rows))))
             };
-            return replace_with_first(node, even_ranges(leaf.names().len(), ROWS_MAX).map(part).collect());
+            return replace_with_first(node, even_ranges(len, rows_max).map(part).collect());
         }
         *node = Arc::new(Node::Leaf(leaf));
     } else if let Node::Branch(branch) = Arc::make_mut(node)
@@ -209,16 +221,17 @@ impl Branch {
         let mut touched = Vec::with_capacity(self.children.len().min(names.len()));
         for index in 0..self.children.len() {
             let count = match self.bounds.get(index) {
-                Some(next) => names.iter().take_while(|name| **name < next).count(),
+                Some(next) => names.partition_point(|name| *name < next),
                 None => names.len(),
             };
             touched.extend(names.split_off(..count).filter(|own| !own.is_empty()).map(|own| (index, own)));
         }
-        let leaves = touched.iter().filter_map(|&(index, own)| match &*self.children[index] {
-            Node::Leaf(leaf) => Some((leaf, own)),
-            Node::Branch(_) => None,
-        });
-        preload(leaves);
+        // One leaf after another would wait for memory at each pointer. Here the waits overlap.
+        for (index, _) in &touched {
+            if let Node::Leaf(leaf) = &*self.children[*index] {
+                leaf.preload();
+            }
+        }
         let mut splits = Vec::new();
         let mut is_reshaped = false;
         for (index, own) in touched {

@@ -183,3 +183,14 @@ fn groups_that_lose_their_masters_together_each_get_their_event() {
     assert_eq!(Vec::from_iter(wiped), [("a", 2), ("b", 3)]);
     assert_eq!(w.route("t2"), "a:8/4 b:4/4");
 }
+
+#[test]
+fn wide_topics_get_leaves_of_their_own() {
+    let mut w = World::default();
+    for broker in (0..20).map(|number| format!("b{number}")) {
+        w.reg(Reg::new("c", &broker, 0, &broker).topics(&[("t1", 4), ("t2", 4)]));
+    }
+    for table in [&w.table, &reloaded(&w.table)] {
+        assert_eq!(Vec::from_iter(table.topics.leaves().map(|leaf| leaf.pairs())), [20, 20]);
+    }
+}

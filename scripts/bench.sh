@@ -19,7 +19,7 @@
 #   --seconds  duration of each measurement (8)
 #   --runs     repetitions of each part (5); the page shows median, minimum and maximum
 #   --out      directory for README.md, plot.svg and results.json (docs/benchmarks), rewritten after each part;
-#              results of other parts are kept if they come from the same kind of machine
+#              results of other parts are kept, with the date and processor of their run
 #   --release  RocketMQ version (5.5.0)
 #   --before   another build to measure; the comparison is printed and not saved
 # BIN names the server's binary (default: the release build). BARE_BIN and COMMITS_BIN name builds of
@@ -84,16 +84,23 @@ done
 
 # The heap limit is about twice the live data of the large tables. With the JVM's default, memory use shows the machine's size.
 start_java() {
-  local address port
+  local address port options=("$@")
+  [ $# -gt 0 ] || options=("-Xmx${java_heap:-256m}")
   for address in ${addresses//,/ }; do
     port=${address#*:}
     printf '%s\n' "listenPort=$port" "rocketmqHome=$work/data" "kvConfigPath=$work/data/$port.json" >"$work/$port.conf"
-    spawn "java$port" java "-Xmx${java_heap:-256m}" "-Duser.home=$work/data" \
+    spawn "java$port" java "${options[@]}" "-Duser.home=$work/data" \
       "-Drmq.logback.configurationFile=$repository/tests/interop/logback.xml" \
       -cp "$(cat "$work/classpath")" org.apache.rocketmq.namesrv.NamesrvStartup -c "$work/$port.conf"
   done
 }
 start_three_java() { start_java; }
+
+# The heap and collector of RocketMQ's runserver.sh.
+start_stock_java() {
+  start_java -Xms4g -Xmx4g -XX:MetaspaceSize=128m -XX:MaxMetaspaceSize=320m -XX:+UseG1GC -XX:G1HeapRegionSize=16m \
+    -XX:G1ReservePercent=25 -XX:InitiatingHeapOccupancyPercent=30 -XX:SoftRefLRUPolicyMSPerMB=0
+}
 
 start_one() { spawn one "${1:-$BIN}" serve --listen "$addresses" --data "$work/data/one" -DhttpTrustLoopback=true; }
 
@@ -184,12 +191,12 @@ scenario() {
 }
 
 fleet() {
-  for server in java three_java "${ours[@]}"; do
+  for server in java stock_java three_java "${ours[@]}"; do
     scenario "$server" fleet fleet
   done
   bare_brokers=30 start bare
   measure bare fleet lookups --topics 100000 --spread 30
-  scenario three fleet fleet_burst
+  for server in ${before:+three_before} three; do scenario "$server" fleet fleet_burst; done
 }
 
 tenfold() { for server in ${before:+one_before} one; do scenario "$server" fleet tenfold; done; }

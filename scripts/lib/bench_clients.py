@@ -133,7 +133,8 @@ def learners(servers: Servers, figures: Figures) -> None:
             if count > 3:
                 stack.enter_context(learner(servers, count, scratch))
                 figures[f"joinCpuMs{count}"] = (cpu_seconds(pid) - before) * 1000
-            figures[f"idleCpuPercent{count}"] = cpu_share(pid, 2) * 100
+            # The work of joining must not count toward the writes.
+            time.sleep(2)
             before = cpu_seconds(pid)
             servers.bench(f"writes --connections 1 --rate {WRITES_PER_SECOND} --seconds 2", [address])
             figures[f"writeCpuUs{count}"] = (cpu_seconds(pid) - before) * 1e6 / (2 * WRITES_PER_SECOND)

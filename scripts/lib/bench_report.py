@@ -17,6 +17,7 @@ from statistics import median
 
 SERVERS = {
     "java": ("Java, one node", "#c2702d"),
+    "stock_java": ("Java, one node, 4 GiB heap", "#dba06b"),
     "three_java": ("Java, three nodes", "#94501a"),
     "three_etcd": ("etcd, three members", "#4a8f5c"),
     "three_etcd_tuned": ("etcd with our election timeout", "#7fb88d"),
@@ -43,7 +44,8 @@ TABLES = [
         "fleet",
         "Irregular fleet",
         "`scripts/bench.sh fleet`: 300 brokers and 100,000 topics, each topic on its own 30 brokers and with its own queue\n"
-        "count. The brokers register one after another, then 64 connections look up random topics. A route is about 6 KB.",
+        "count. The brokers register one after another, then 64 connections look up random topics. A route is about 6 KB.\n"
+        "The row with 4 GiB has the heap and collector options of RocketMQ's start script, `runserver.sh`.",
         {"registerCpuSeconds": "CPU to register the fleet, s", **LOAD},
     ),
     (
@@ -67,7 +69,8 @@ TABLES = [
     (
         "tenfold",
         "Ten times the fleet",
-        "`scripts/bench.sh tenfold`: 1,000 brokers and 1,000,000 topics, each on 30 brokers.",
+        "`scripts/bench.sh tenfold`: 1,000 brokers and 1,000,000 topics, each on 30 brokers. Registering them takes\n"
+        "[more than ten times the CPU](#why-ten-times-the-fleet-costs-more).",
         {"registerCpuSeconds": "CPU to register the fleet, s", **LOAD, "peakMiB": "peak memory, MiB"},
     ),
     (
@@ -114,7 +117,7 @@ TABLES = [
     (
         "idle",
         "An idle cluster",
-        "`scripts/bench.sh idle`: three new nodes take three writes, settle for 4 s and are measured for 10 s.",
+        "`scripts/bench.sh idle`: three new nodes without brokers take three writes, settle for 4 s and are measured for 10 s.",
         {"residentMiB": "resident memory per node, MiB", "cpuPercent": "CPU of all, % of a core", "diskMiB": "disk of all, MiB"},
     ),
     (
@@ -137,12 +140,6 @@ TABLES = [
         "Learners: writes",
         "The leader's CPU time per KV write in µs, at 200 writes per second, with three voters and up to four learners.",
         {f"writeCpuUs{count}": f"{count} nodes" for count in range(3, 8)},
-    ),
-    (
-        "clients",
-        "Learners: idle",
-        "The leader's CPU use without requests, in % of a core.",
-        {f"idleCpuPercent{count}": f"{count} nodes" for count in range(3, 8)},
     ),
     (
         "clients",
@@ -225,7 +222,7 @@ Each cell is the **median** of the runs, followed by the minimum and maximum. `s
 
 | | |
 | --- | --- |
-| Command | `scripts/bench.sh --seconds {seconds}`, last run on {date}; each table states its number of runs |
+| Command | `scripts/bench.sh --seconds {seconds}`, last run on {date}; each table states its number of runs, and its own date and processor if it comes from another run |
 | Machine | {cores} cores ({cpu}), {memoryGiB} GiB, {system}, data on {fileSystem} |
 | Servers | {version}; RocketMQ {release} on {java}, with `-Xmx512m` for large tables (a collection leaves about 300 MiB of the irregular fleet), otherwise `-Xmx256m` |
 | Duration | {seconds} s per measurement; Java first gets {warmupSeconds} s of the same load as a warm-up, and registers 60 brokers before the irregular fleet |
@@ -241,6 +238,19 @@ Each cell is the **median** of the runs, followed by the minimum and maximum. `s
 ![Median requests per second; the tables have the same figures](plot.svg)"""
 
 SEPARATE_MEASUREMENTS = """
+## Why ten times the fleet costs more
+
+Registering ten times the fleet takes about 15 times the CPU, and snapshots cause most of the excess. Without them it takes about 11 times, because
+the table no longer fits in the CPU cache. [The design](../design/serving.md#bottlenecks) explains both. Raising `snapshotLogBytes` saves CPU at
+this size, but a restart then replays more log.
+
+These runs are separate from `scripts/bench.sh`. They use one node on two cores of a 2 GHz Xeon, and brokers that list their topics in sorted order.
+
+| CPU to register, s | the irregular fleet, two runs | ten times the fleet, one run |
+| --- | ---: | ---: |
+| default settings | 9.3, 9.8 | 140, with 24 snapshots |
+| `snapshotLogBytes=4000000000`, so no snapshot | 9.0, 9.6 | 104 |
+
 ## Slower disks
 
 Write latency follows the disk's sync time. These single measurements are not part of `scripts/bench.sh`. They use
@@ -251,22 +261,9 @@ three nodes on a two-core virtual machine, with a delay added to every `fdatasyn
 | 1.3 | 2.0 | 2.8 | 6.6 |
 | about 4.3 | – | 6.2 | 11.1 |
 
-## Under faults
+## A frozen broker
 
 This and the following sections are also measured separately, on two-core virtual machines.
-
-The table has the longest write outage of three nodes in an hour on a busy machine, with about 45 faults of each kind. Half of it was
-`raft-namesrv chaos` (seeds 21 to 25), and half `scripts/soak.sh --seed 20 --seconds 1800`. No send failed, nor any lookup at a healthy node.
-In the soak test, a node used at most 80 MiB of memory, 105 MiB of disk and 104 open files.
-
-| fault | outage, s |
-| --- | ---: |
-| rolling restart | 0.43 |
-| node replaced after a silent death | 1.06 |
-| pause, partition or slow link | 1.55 |
-| majority lost for up to 13 s | 14.26 |
-
-## A frozen broker
 
 `scripts/interop.sh --frozen 5`, and the same with `--nameserver java`: one of two masters gets `SIGSTOP` while a producer sends to both. Brokers and
 producer are RocketMQ 5.5.0 with its default timing. Sends fail until the producer's next route poll, so the five freezes are spread evenly over its
@@ -280,49 +277,10 @@ period of 30 s. Timers set these figures, and a build ran beside both servers.
 Probing 1,000 brokers costs a node 1.3% of a core (1.27–1.41). That is the difference from a node with `brokerProbeTimeoutSeconds=0`, side by side on an idle
 machine, in five windows of 10 s. The brokers were simulated, and answered every probe without TLS.
 
-## Shortcuts
-
-Each shortcut was disabled in turn, at three nodes. The figures are medians of five or seven alternating rounds of one to two seconds; single rounds
-vary by 20% or more.
-
-| shortcut | workload | CPU per request without it |
-| --- | --- | ---: |
-| Route cache | lookups: plain, pipelined, irregular fleet at one node | +7%, +92%, +60% |
-| Header cache | lookups: plain, pipelined | +6%, +38% |
-| No size estimate until a reply has been large | the same | +3%, +58% |
-| Body digests | unchanged registrations | +227% |
-| Confirming leadership with one follower | the same | +45% |
-| A node's own digest cache | the same, after a settings change | +340% |
-| Parsing only what changed | one changed topic of 1,000, and of 10,000 | +48%, +80% |
-| Parsing once per cluster | the same | +56%, +76% |
-| Batch delay | the same | +12%, -4% |
-
-Confirming leadership makes an unchanged registration cost about 1.3 times the CPU that trusting a lease would.
-
-In single runs of `cargo bench -p storage --bench scale` with jemalloc, copying only a leaf's changed rows cuts the time to apply a million topics
-from 35 s to 23 s; it gains nothing at a tenth of that size. Compact topic records cut the time to load their snapshot from 4.8 s to 1.1 s.
-
 ## Starting a test cluster
 
 Three nodes are ready in 0.09 s. One Java nameserver 5.5.0 opens its port in 2.9 s. Both are medians of nine alternating starts on two idle
-cores, with a release build and with OpenJDK 17's default options.
-
-## Builds
-
-A clean release build takes about 9 minutes. The tests take 6 to build and 6 to run (Rust 1.95, single runs in a fresh clone on two idle cores).
-
-Without optimization of `storage`, the test build takes 56 CPU seconds less, and each run of the tests 166 more (single runs).
-
-Sixteen codegen units instead of one shorten the release build by 74 s, but the binary grows from 30 to 43 MB. Registering the irregular fleet then
-takes 6 to 7% more CPU, and a single node holds 11% more memory; lookups differ by at most 3% (medians of seven alternating runs, whose ranges overlap).
-
-The tarball's binary is as fast as that of `cargo build --release`: 1.9 against 2.1 µs of CPU per pipelined lookup, and 299 against 310 per changed
-registration (one node, 8 brokers × 1,000 topics, medians of nine alternating rounds of 3 s, whose ranges overlap).
-
-Thin LTO adds over two minutes. It saves 2 to 4% of a registration's CPU, and nothing for lookups (medians of 9 to 28 rounds of 2 s, side by side).
-
-Seven seconds after 8 brokers begin to register 60,000 topics each, a node holds 82 MiB with jemalloc, 152 with glibc's allocator and 181 with
-mimalloc (means of two runs)."""
+cores, with a release build and with OpenJDK 17's default options."""
 
 
 def figures(result):
@@ -370,8 +328,10 @@ def tables(results):
         rows = {name: [samples(results, workload, server, key) for key in columns] for server, (name, _) in SERVERS.items()}
         rows = {name: row for name, row in rows.items() if any(row)}
         if rows:
-            runs = run_count(result for result in results if result["workload"] == workload)
-            yield f"\n## {title}\n\n{how} Runs: {runs}.\n"
+            own = [result for result in results if result["workload"] == workload]
+            runs = run_count(own)
+            origin = ", on {date} with {cores} cores ({cpu})".format(**own[0]["method"]) if "method" in own[0] else ""
+            yield f"\n## {title}\n\n{how} Runs: {runs}{origin}.\n"
             yield f"| server | {' | '.join(columns.values())} |"
             yield "| --- |" + " ---: |" * len(columns)
             for name, row in rows.items():
@@ -425,14 +385,13 @@ def read_lines(source):
 
 
 def earlier_results(path, records):
-    """The saved results of workloads that `records` lacks, if they were measured with the same method."""
+    """The saved results of workloads that `records` lacks. Each keeps its method, if that differs."""
     if not path.exists():
         return []
     head, *results = json.loads(path.read_text("utf-8"))
-    if head["method"] | {"date": ""} != records[0]["method"] | {"date": ""}:
-        return []
+    origin = {} if head == records[0] else head
     measured = {record["workload"] for record in records[1:]}
-    return [result for result in results if result["workload"] not in measured]
+    return [origin | result for result in results if result["workload"] not in measured]
 
 
 def save(source, out):

@@ -1,6 +1,8 @@
 # shellcheck shell=bash disable=SC2034,SC2154,SC2317  # variables of failover-test.sh, and functions that replace others
 # Sourced by failover-test.sh: the time from a fault to each client's first acknowledged send, and to its slowest queue.
 
+poll_ms=30000
+
 check_timings() {
   local name round fault old since victim controllers=$addresses unmapped=$addresses
   [ "$nameserver" = ours ] || use_java_controllers
@@ -18,14 +20,35 @@ check_timings() {
   check 'all clients send and receive' all_flow
   for round in $(seq "$rounds"); do
     for fault in ${FAULTS:-kill hang switchover kill-with-leader}; do
-      # The last round ended at a poll of the routes. This spreads the faults evenly between two polls.
-      sleep $((15 + 30 * (2 * round - 1) / (2 * rounds)))
+      wait_until 45 has_in_sync 3 || restart_slaves
+      # This spreads the faults evenly between two polls of the routes.
+      await_phase $((poll_ms * (2 * round - 1) / (2 * rounds)))
       inject "$fault"
-      pulses flowing "$since" "${broker_port[$old]}" | sed "s/^/$fault /" | tee -a "$work/timings"
+      pulses timed "$since" "${broker_port[$old]}" | sed "s/^/$fault /" | tee -a "$work/timings"
       repair "$fault"
     done
   done
   python3 "$interop/pulses.py" table "$work/timings"
+}
+
+# After an election, Java's nameservers can give a slave the deposed master's address, and it stays connected there.
+restart_slaves() {
+  local replica current
+  current=$(eventually_print master)
+  echo "a replica has not rejoined the set; restarting the slaves of $current"
+  for replica in "${replicas[@]}"; do
+    [ "$replica" = "$current" ] || { end "$replica" KILL && restart_replica "$replica"; }
+  done
+  check '  then all clients send and receive' all_flow
+  check '  and three replicas are in sync' eventually 120 has_in_sync 3
+}
+
+# await_phase MS: lets the group settle, and returns that long after a poll of the default client. That polls at a fixed rate from its start.
+await_phase() {
+  local started
+  sleep 5
+  started=$(awk '$1 == "sent" { print $2; exit }' "$work/default.out")
+  sleep "$(((poll_ms + $1 - ($(now_ms) - started) % poll_ms) % poll_ms))e-3"
 }
 
 # Sets $unmapped to addresses that reach the nodes from outside the view.

@@ -2,12 +2,14 @@
 
 pulses.py probe PORT...               sends straight to each broker, and prints like a client
 pulses.py sending SINCE OLD FILE...   waits until each client has sent to another port than OLD
-pulses.py flowing SINCE OLD FILE...   and until every queue has delivered such a message; prints the seconds for both
+pulses.py flowing SINCE OLD FILE...   and until every queue has delivered such a message
+pulses.py timed SINCE OLD FILE...     prints the seconds for both, or inf for what has not happened after 90 s
 pulses.py complete FILE...            waits until every acknowledged message has been received
-pulses.py table FILE                  summarizes lines of a fault and the output of `flowing`
+pulses.py table FILE                  summarizes lines of a fault and the output of `timed`
 """
 
 import json
+import math
 import socket
 import statistics
 import struct
@@ -19,6 +21,7 @@ from pathlib import Path
 
 QUEUES = 4
 PATIENCE_S = 150
+ROUND_S = 90
 
 
 def events(path, kind):
@@ -41,7 +44,8 @@ def sent_since(path, since, old):
 
 
 def sending(since, old, *paths):
-    return [min(until(f"{path} sends", lambda path=path: sent_since(path, since, old)).values()) for path in paths]
+    for path in paths:
+        until(f"{path} sends", lambda path=path: sent_since(path, since, old))
 
 
 def last_queue(path, since, old):
@@ -51,10 +55,21 @@ def last_queue(path, since, old):
 
 
 def flowing(since, old, *paths):
-    for path, sent in zip(paths, sending(since, old, *paths)):
-        name = Path(path).stem
-        received = sent if name == "probe" else until(f"{name} reads every queue", lambda path=path: last_queue(path, since, old))
-        print(name, (sent - int(since)) / 1000, (received - int(since)) / 1000)
+    for path in paths:
+        until(f"{path} sends and reads every queue", lambda path=path: math.inf not in delays(path, since, old))
+
+
+def delays(path, since, old):
+    sent = min(sent_since(path, since, old).values(), default=math.inf)
+    received = sent if Path(path).stem == "probe" else last_queue(path, since, old) or math.inf
+    return (sent - int(since)) / 1000, (received - int(since)) / 1000
+
+
+def timed(since, old, *paths):
+    for path in paths:
+        while math.inf in (seconds := delays(path, since, old)) and time.time() < int(since) / 1000 + ROUND_S:
+            time.sleep(0.5)
+        print(Path(path).stem, *seconds)
 
 
 def complete(*paths):
@@ -68,7 +83,7 @@ def table(path):
     for fault, name, sent, received in map(str.split, Path(path).read_text().splitlines()):
         if name == "probe":
             accepted = float(sent)
-        rows[fault, name].append((float(sent), float(sent) - accepted, float(received)))
+        rows[fault, name].append((float(sent), float(sent) - accepted if accepted < math.inf else math.inf, float(received)))
     print("seconds, median (longest): first send; the same after the probe's; slowest queue")
     for (fault, name), rounds in rows.items():
         print(f"{fault:17}{name:9}", *(f"{statistics.median(column):7.2f} ({max(column):5.2f})" for column in zip(*rounds)))
@@ -99,4 +114,4 @@ def probe(*ports):
 
 
 if __name__ == "__main__":
-    {command.__name__: command for command in (probe, sending, flowing, complete, table)}[sys.argv[1]](*sys.argv[2:])
+    {command.__name__: command for command in (probe, sending, flowing, timed, complete, table)}[sys.argv[1]](*sys.argv[2:])

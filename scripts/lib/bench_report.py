@@ -253,13 +253,14 @@ These runs are separate from `scripts/bench.sh`. They use one node on two cores 
 
 ## Slower disks
 
-Write latency follows the disk's sync time. These single measurements are not part of `scripts/bench.sh`. They use
-three nodes on a two-core virtual machine, with a delay added to every `fdatasync`.
+Write latency follows the disk's sync time. This is `raft-namesrv bench registrations --change --brokers N --seconds 3` at three nodes, with a
+preloaded library that sleeps before every `fdatasync`. The five runs are separate from `scripts/bench.sh`, on two cores of a 2 GHz Xeon.
 
-| one sync, ms | one commit, p50, ms | changed registration, one broker, p50, ms | eight brokers, p50, ms |
-| ---: | ---: | ---: | ---: |
-| 1.3 | 2.0 | 2.8 | 6.6 |
-| about 4.3 | – | 6.2 | 11.1 |
+| added to each sync, ms | one broker, p50, ms | eight brokers, p50, ms |
+| ---: | ---: | ---: |
+| 0 | **2.88** (2.57–3.27) | **11.0** (9.05–11.8) |
+| 1 | **3.81** (3.59–4.28) | **10.4** (9.89–11.2) |
+| 4 | **7.60** (7.38–7.88) | **12.9** (12.3–13.2) |
 
 ## A frozen broker
 
@@ -276,6 +277,49 @@ period of 30 s. Timers set these figures, and a build ran beside both servers.
 
 Probing 1,000 brokers costs a node 1.3% of a core (1.27–1.41). That is the difference from a node with `brokerProbeTimeoutSeconds=0`, side by side on an idle
 machine, in five windows of 10 s. The brokers were simulated, and answered every probe without TLS.
+
+## Clients after a failover
+
+`scripts/failover-test.sh --timings 5`, and the same with `--java` for three Java nameservers and three DLedger controllers. The master of three
+5.5.0 brokers is killed, is killed together with the controller's leader, hangs, or is switched over. The five rounds of each fault are spread evenly over
+a default client's 30 s between route polls. The other clients [poll each second or use a fixed address](../fast-failover.md). Clients are Java 5.5.0
+unless the row names another.
+
+The brokers have `allAckInSyncStateSet=true`, `minInSyncReplicas=2`, `haSendHeartbeatInterval=1000`, `registerNameServerPeriod=10000` and a timeout of 10 s.
+The nodes are a release build, and all processes share two cores of an otherwise idle 2 GHz Xeon.
+
+Seconds from the fault to the first acknowledged synchronous send:
+
+| controller and client | killed | killed with the leader | hung | switchover |
+| --- | ---: | ---: | ---: | ---: |
+| Java, default client | **14.8** (3.6–26.8) | **23.2** (17.8–29.8) | **over 90** in every round | **14.8** (3.4–26.8) |
+| Java, 1 s poll | **3.9** (1.9–6.6) | **19.8** (13.8–23.2) | **over 90** in every round | **3.9** (2.2–7.7) |
+| raft-namesrv, default client | **14.8** (2.9–26.9) | **14.8** (2.7–26.8) | **27.5** (15.3–39.7) | **20.9** (8.9–32.9) |
+| raft-namesrv, 1 s poll | **1.2** (1.2–1.3) | **1.3** (1.2–1.4) | **12.2** (11.1–12.2) | **4.2** (3.2–7.2) |
+| raft-namesrv, fixed address | **1.2** (1.2–1.3) | **1.3** (1.2–1.3) | **12.1** (11.1–12.1) | **2.4** (1.4–5.4) |
+| the same, Java 4.9.7 client | **3.4** (3.4–3.4) | **3.4** (3.4–3.4) | **12.5** (11.1–12.6) | **4.5** (3.5–7.5) |
+| the same, Go client | **3.0** (1.3–3.4) | **3.1** (3.0–3.4) | **12.1** (12.1–12.4) | **4.5** (3.5–7.5) |
+
+Seconds until a consumer has a new message from each of four queues:
+
+| controller and client | killed | killed with the leader | hung | switchover |
+| --- | ---: | ---: | ---: | ---: |
+| Java, default client | **15.0** (3.8–26.9) | **23.4** (18.0–40.1) | **over 90** in every round | **15.0** (3.6–27.0) |
+| Java, 1 s poll | **4.0** (2.2–6.8) | **19.9** (14.0–23.4) | **over 90** in every round | **4.1** (2.5–7.8) |
+| raft-namesrv, default client | **15.5** (3.1–27.0) | **15.0** (3.4–27.0) | **27.9** (15.9–39.8) | **27.0** (15.1 to over 90) |
+| raft-namesrv, 1 s poll | **1.4** (1.4–2.1) | **1.5** (1.4–3.7) | **13.1** (12.4–33.1) | **7.4** (4.0–10.4) |
+| raft-namesrv, fixed address | **2.4** (1.4–2.4) | **2.4** (1.5–2.4) | **12.3** (11.3–12.5) | **3.6** (2.5–6.6) |
+| the same, Java 4.9.7 client | **32.1** (32.1–32.1) | **32.1** (32.0–32.1) | **33.5** (32.1–41.1) | **35.1** (33.1 to over 90) |
+| the same, Go client | **8.7** (3.2–33.0) | **8.5** (3.2–33.0) | **33.0** (12.7–33.0) | **12.7** (6.8–34.1) |
+
+- A default client waits for its next poll, so a faster election gains it little.
+- Java's controller does replace a hung master. But the other slave gets the old master's address from the nameservers, and stays connected there, so the
+  winner lacks the second replica that these settings require. Here, [the election changes the route](../design/elections.md#the-election-changes-the-route).
+- The same happened to one slave in three of Java's five switchovers, and the script restarted the slaves. Java's switchover is `mqadmin electMaster`,
+  which has no [fence](../controller.md#planned-switchover).
+- Java 4.9.7 does not fail pending requests when their connection closes, so a send waits for its timeout of 3 s, and a pull for 30 s. Go shows similar delays.
+- In two of our switchovers, half of one consumer's queues stalled for almost 110 s. The winner had
+  [just woken from a hang](../fast-failover.md#after-a-broker-has-hung). Every acknowledged message arrived.
 
 ## Starting a test cluster
 

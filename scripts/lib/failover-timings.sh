@@ -29,7 +29,10 @@ check_timings() {
     done
   done
   python3 "$interop/pulses.py" table "$work/timings"
+  [ "$nameserver" = java ] || check 'every producer resumed in every round' all_resumed
 }
+
+all_resumed() { awk '$3 == "inf" { print; exit 1 }' "$work/timings"; }
 
 # After an election, Java's nameservers can give a slave the deposed master's address, and it stays connected there.
 restart_slaves() {

@@ -45,7 +45,7 @@ const MEMBERS_EVERY: Duration = Duration::from_secs(1);
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout for the quorum round that precedes the reply to a report.
 const QUORUM_TIMEOUT: Duration = Duration::from_millis(400);
-/// The timeout for a node's part of a survey. A hung node delays a failover by this much.
+/// The timeout for a node's part of a survey, beyond its round trip. A hung node delays a failover by this much.
 const SURVEY_TIMEOUT: Duration = Duration::from_millis(250);
 const PROPOSE_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// How long a proposal with an unknown outcome may still enter the log.
@@ -211,9 +211,9 @@ impl Liveness {
         } else {
             Message::Survey(brokers.to_vec())
         };
-        let deadline = Instant::now() + SURVEY_TIMEOUT;
+        let deadline = |to| Instant::now() + node.round_trip(to) + SURVEY_TIMEOUT;
         let replies =
-            join_all(others.iter().map(|(to, _)| call(&node, *to, QUERY_CHANNEL, &message, deadline)));
+            join_all(others.iter().map(|(to, _)| call(&node, *to, QUERY_CHANNEL, &message, deadline(*to))));
         let replies = replies.await;
         let mut survey = self.local_survey(brokers);
         let (mut answered, mut missing) = (usize::from(votes), 0);

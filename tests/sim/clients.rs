@@ -86,13 +86,22 @@ impl Client {
         let fields = [("namespace", NAMESPACE), ("key", &*self.key), ("value", &*text)];
         let request = client.request(code::PUT_KV_CONFIG, &fields);
         let sent = self.clock.now();
-        let response = timeout(REQUEST_TIMEOUT, client.call(&request)).await.map_err(io::Error::other)??;
+        let response = self.put(client, &request).await?;
         if response.code == 0 {
             let mut observed = self.record.lock();
             observed.acknowledged.wrote(&self.key, node, sent, number);
             observed.trace_event("wrote", number);
         }
         Ok(())
+    }
+
+    async fn put(&self, client: &mut RemotingClient, put: &RemotingCommand) -> io::Result<RemotingCommand> {
+        let sent = self.clock.now();
+        let response = timeout(REQUEST_TIMEOUT, client.call(put)).await.map_err(io::Error::other).flatten();
+        if !response.as_ref().is_ok_and(|response| response.code == 0) {
+            self.record.lock().last_failed_write = Some(sent);
+        }
+        response
     }
 
     /// Sets the switch, half of the time to its current value, and reads it back through the leader.
@@ -102,7 +111,7 @@ impl Client {
         self.switch += 1;
         let put =
             client.request(code::PUT_KV_CONFIG, &[("namespace", NAMESPACE), ("key", &key), ("value", value)]);
-        if timeout(REQUEST_TIMEOUT, client.call(&put)).await.map_err(io::Error::other)??.code != 0 {
+        if self.put(client, &put).await?.code != 0 {
             return Ok(());
         }
         self.switch -= 1;

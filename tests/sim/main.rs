@@ -127,6 +127,13 @@ fn invariants_hold_and_cluster_makes_progress() {
     report_faults(&done);
 }
 
+/// None of the first seeds has such links.
+#[test]
+fn invariants_hold_between_distant_nodes() {
+    let done = run_all((0..).filter(|seed| world::distance::is_distant(*seed)).take(1), false);
+    assert!(done[0].occurrences.contains_key("distant nodes"));
+}
+
 #[test]
 #[ignore = "runs many seeds; CI runs it"]
 fn seeds_that_once_failed_pass() {

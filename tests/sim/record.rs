@@ -85,6 +85,8 @@ pub(crate) struct Observations {
     pub(crate) last_removal: BTreeMap<BrokerKey, Moment>,
     /// Registrations that failed in consensus: when each was sent, the node, and its remark.
     pub(crate) failed_registrations: Vec<(Moment, NodeId, String)>,
+    /// When the latest write that failed at a client was sent.
+    pub(crate) last_failed_write: Option<Moment>,
     pub(crate) applied: u64,
     /// How often each kind of fault, or effect of one, has occurred.
     pub(crate) occurrences: BTreeMap<String, u64>,

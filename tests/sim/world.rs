@@ -1,6 +1,7 @@
 //! One simulation run: a cluster with brokers and clients, first under faults and then without.
 
 mod controller_commands;
+pub(crate) mod distance;
 mod evictions;
 mod failovers;
 pub(crate) mod freezes;
@@ -131,6 +132,10 @@ impl World {
             lost_permille: dice.pick(&[0, 0, 2, 10]).unwrap(),
         };
         let network = Network::new(seed, conditions);
+        let is_distant = distance::is_distant(seed);
+        if is_distant {
+            network.lock().node_distance = distance::ONE_WAY;
+        }
         let record = Record::new(verbose);
         let slow_disks = dice.chance(15);
         let few_sessions = dice.chance(15).then(|| dice.within(0, 3));
@@ -175,7 +180,8 @@ impl World {
         let lossy = conditions.lost_permille > 0;
         record.lock().routes.readiness = setup.readiness;
         let extra_time = if lossy { LOST_PACKETS_MARGIN } else { Duration::ZERO }
-            + if slow_disks { SLOW_DISK_MARGIN } else { Duration::ZERO };
+            + if slow_disks { SLOW_DISK_MARGIN } else { Duration::ZERO }
+            + if is_distant { distance::MARGIN } else { Duration::ZERO };
         record.lock().dead.extra_time =
             extra_time + if guarded { GUARD_WINDOW + GUARD_HOLD } else { Duration::ZERO };
         record.lock().healthy.extra_time = extra_time;

@@ -91,12 +91,19 @@ pub(crate) struct PeerClient {
 }
 
 impl PeerClient {
+    fn lease(&self) -> Duration {
+        Duration::from_millis(self.local.options.timing.election_max_ms)
+    }
+
+    /// Waits at least as long as the lease. openraft's timeouts can be shorter than a round trip, and it accepts a
+    /// late reply.
     async fn control(
         &self,
         request: Request,
         timeout: Duration,
         action: RPCTypes,
     ) -> Result<ProcessReply, RpcError> {
+        let timeout = timeout.max(self.lease());
         let limit = Limit::Deadline(Instant::now() + timeout);
         let result = self.peer.call_process(ChannelKind::Control, &request, limit).await;
         result.map_err(|e| match e {
@@ -124,7 +131,7 @@ impl PeerClient {
         if leader.term == self.local.silent_term.load(Ordering::Relaxed) {
             return Err(unreachable("this leader is giving way".into()));
         }
-        let lease = Duration::from_millis(self.local.options.timing.election_max_ms);
+        let lease = self.lease();
         if self.append_channel == ChannelKind::Control
             && self.quorum_loss.pauses(leader.term, self.created, lease)
         {

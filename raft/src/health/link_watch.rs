@@ -3,6 +3,9 @@
 //! Heartbeats prove little: they are small, use connections that are already open, and go only from the leader to
 //! the followers. A write through a follower, or the next election, needs more. So each node regularly sends each
 //! member a large message on a new connection. The reply also has the member's wall clock.
+//!
+//! A probe also shows how distant the member is. A handshake takes six round trips, which an election cannot wait for,
+//! so the channels to a distant member are opened ahead of time.
 
 use crate::api::{AlertKey, NodeId};
 use crate::local::LocalNode;
@@ -21,6 +24,8 @@ use tokio::time::{Instant, sleep_until};
 const PROBE_INTERVAL: Duration = Duration::from_secs(8);
 /// Replaces [`PROBE_INTERVAL`] after a failure.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// How often a node that knows no other member looks for one.
+const MEMBERS_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A probe fails if its connection is idle for this long.
 const IDLE_MAX: Duration = Duration::from_secs(3);
 /// A link is failing after this many failures in a row that span [`FAILING_FOR`]. The count leaves out a pause of
@@ -57,7 +62,7 @@ impl LinkWatch {
         let mut links = BTreeMap::<NodeId, Link>::new();
         loop {
             let due = links.values().map(|link| link.due).min();
-            sleep_until(due.unwrap_or_else(|| Instant::now() + PROBE_INTERVAL)).await;
+            sleep_until(due.unwrap_or_else(|| Instant::now() + MEMBERS_POLL_INTERVAL)).await;
             let (others, now) = (self.others(), Instant::now());
             for (id, _) in links.extract_if(.., |id, _| !others.contains(id)) {
                 self.local.alerts.clear(&AlertKey::LinkTo { node: id });
@@ -111,9 +116,14 @@ impl LinkWatch {
 
     /// Returns the offset of the member's clock. The error says what failed, and what to check.
     async fn probe(&self, id: NodeId) -> Result<Option<i64>, String> {
+        let begun = Instant::now();
         let connection = self.peers.connect_for_probe(id).await.map_err(|why| {
             format!("no new connection opens ({why}). Check that node {id} runs, and the firewalls on the way to its peer port")
         })?;
+        let (peer, timing) = (self.peers.peer(id), self.local.options.timing);
+        if begun.elapsed() > Duration::from_millis(timing.election_min_ms / 2) {
+            peer.connect_ahead();
+        }
         if connection.info.capabilities & ANSWERS_PROBES == 0 {
             return Ok(None);
         }
@@ -123,6 +133,8 @@ impl LinkWatch {
         let sent = Instant::now();
         match call.await {
             Ok(Reply::Probed { unix_ms, .. }) => {
+                // The time may include a pause of either process.
+                peer.pace.note_round_trip(sent.elapsed().min(Duration::from_millis(timing.election_max_ms)));
                 let offset = unix_ms.checked_signed_diff(self.local.runtime.own_unix_ms());
                 Ok(offset.filter(|_| sent.elapsed() < CLOCK_ROUND_TRIP_MAX))
             }

@@ -217,6 +217,13 @@ impl Node {
         self.inner.peers.round_trips()
     }
 
+    /// The last round trip to another member, or zero. A short timeout must come on top of it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn round_trip(&self, to: NodeId) -> Duration {
+        self.inner.peers.round_trip(to)
+    }
+
     /// The number of commands on the leader that are waiting to be batched into an entry.
     #[must_use]
     pub fn proposals_queued(&self) -> usize {

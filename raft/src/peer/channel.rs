@@ -54,6 +54,11 @@ impl PeerChannel {
         self.open().is_some()
     }
 
+    /// Starts to connect, unless a connection is open or on its way.
+    pub(crate) fn connect(&self) {
+        self.attempt();
+    }
+
     /// The peer's handshake info, if a connection is open.
     pub(crate) fn info(&self) -> Option<NodeInfo> {
         self.open().map(|connection| connection.info.clone())

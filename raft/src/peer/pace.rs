@@ -1,4 +1,4 @@
-//! A peer's network and disk latency, as seen by the leader.
+//! A peer's network and disk latency, as seen by this node.
 
 use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
@@ -16,13 +16,14 @@ const NEAR_FOR: Duration = Duration::from_secs(60);
 #[derive(Default)]
 pub(crate) struct Pace(Mutex<LastEvents>);
 
-/// When each event last occurred.
+/// When each event last occurred, and the last round trip.
 #[derive(Default)]
 struct LastEvents {
     acknowledged: Option<Instant>,
     slow_append: Option<Instant>,
     lost_append: Option<Instant>,
     quick_heartbeat: Option<Instant>,
+    round_trip: Duration,
 }
 
 impl Pace {
@@ -54,9 +55,19 @@ impl Pace {
     }
 
     pub(crate) fn note_heartbeat(&self, round_trip: Duration) {
+        self.note_round_trip(round_trip);
         if round_trip <= NEAR_ROUND_TRIP {
             self.lock().quick_heartbeat = Some(Instant::now());
         }
+    }
+
+    pub(crate) fn note_round_trip(&self, round_trip: Duration) {
+        self.lock().round_trip = round_trip;
+    }
+
+    /// The round trip of the last heartbeat or probe, or zero. A short timeout must come on top of it.
+    pub(crate) fn round_trip(&self) -> Duration {
+        self.lock().round_trip
     }
 
     /// Whether the network adds negligible latency to a commit.

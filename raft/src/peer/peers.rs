@@ -13,7 +13,11 @@ use crate::util::Histogram;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 use storage::ClusterVersion;
+
+/// Keeps the handshakes of all members within the peer port's limit on unauthenticated connections.
+const OPENED_AT_ONCE: usize = 3;
 
 /// The channels to one peer, and its latency measurements.
 pub(crate) struct Peer {
@@ -51,6 +55,14 @@ impl Peer {
             Some(channel) => channel.call(request, limit).await,
             None => Err(CallError::NotSent(format!("there is no channel {channel:?}"))),
         }
+    }
+
+    /// Opens some of the closed channels before they are needed, first those for an election and for writes.
+    pub(crate) fn connect_ahead(&self) {
+        let kinds = ChannelKind::ALL.into_iter().filter(|kind| *kind != ChannelKind::Snapshot);
+        let closed =
+            kinds.filter_map(|kind| self.channels.get(&key(kind))).filter(|channel| !channel.is_open());
+        closed.take(OPENED_AT_ONCE).for_each(PeerChannel::connect);
     }
 
     /// Whether any connection to the peer is open.
@@ -180,6 +192,11 @@ impl Peers {
     pub(crate) fn known_version(&self, id: NodeId) -> Option<ClusterVersion> {
         let peers = self.peers.lock();
         peers.get(&id).and_then(|peer| peer.known_version())
+    }
+
+    /// The last round trip to a peer, or zero.
+    pub(crate) fn round_trip(&self, id: NodeId) -> Duration {
+        self.peers.lock().get(&id).map_or(Duration::ZERO, |peer| peer.pace.round_trip())
     }
 
     /// Heartbeat round-trip times per peer.

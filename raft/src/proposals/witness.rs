@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long to wait for the witness before asking all voters instead.
+/// How long to wait for the witness, beyond its round trip, before asking all voters instead.
 const REPLY_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Asks one voter for its term.
@@ -39,10 +39,11 @@ impl Witness {
     pub(super) async fn confirms(&self) -> bool {
         let voters = answering(&self.raft, self.monitor.election_timeout_max()).into_iter();
         let voters = voters.filter(|id| *id != self.local.id() && self.term_with(*id).is_some());
-        let Some(peer) = voters.map(|id| self.peers.peer(id)).max_by_key(|peer| peer.pace.is_near()) else {
+        let Some(peer) = voters.map(|id| self.peers.peer(id)).min_by_key(|peer| peer.pace.round_trip())
+        else {
             return false;
         };
-        let limit = Limit::Deadline(Instant::now() + REPLY_TIMEOUT);
+        let limit = Limit::Deadline(Instant::now() + peer.pace.round_trip() + REPLY_TIMEOUT);
         let reply = peer.call(ChannelKind::Control, &Request::Term, limit).await;
         matches!(reply, Ok(Reply::Term(term)) if self.term_with(peer.id) == Some(term))
     }

@@ -12,6 +12,7 @@ mod common;
 mod counted_starts;
 mod deposed_leader;
 mod disk_faults;
+mod distance;
 mod divergence;
 mod dns;
 mod leaderless;

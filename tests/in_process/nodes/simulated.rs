@@ -132,7 +132,7 @@ impl PeerNetwork for MemoryPeers {
             let port = self.ports.lock().unwrap().get(address).cloned();
             // A refusal would get a killed leader replaced at once, and tests need the time without one.
             let (incoming, unplugged) = port.ok_or(io::ErrorKind::HostUnreachable)?;
-            let (near, far) = cable::connect([self.unplugged.clone(), unplugged]);
+            let (near, far) = cable::connect([self.unplugged.clone(), unplugged], || Duration::ZERO);
             incoming.send(Box::new(far)).map_err(|_| io::ErrorKind::HostUnreachable)?;
             Ok(Box::new(near) as BoxedStream)
         })

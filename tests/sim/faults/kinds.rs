@@ -16,6 +16,7 @@ const EFFECTS: &[&str] = &[
     "removal by release",
     "restore",
     "early election",
+    "distant nodes",
     "import",
     "confirmed fence",
     "unclean election",

@@ -30,6 +30,9 @@ use wire::{ACCEPTED, EndIndex, ReadResult, Wire};
 /// Identifies a machine. Nodes use their node id; brokers and clients have higher numbers.
 pub(crate) type HostId = u64;
 
+/// The hosts below this one are nodes.
+const FIRST_OTHER_HOST: HostId = 10;
+
 /// Delay before an unanswered SYN is retransmitted.
 const CONNECT_RETRY: Duration = Duration::from_millis(500);
 
@@ -56,6 +59,8 @@ pub(crate) struct Inner {
     /// Whether a link or a host's power state has changed since the last check.
     changed: bool,
     pub(crate) conditions: Conditions,
+    /// Added to the latency between any two nodes.
+    pub(crate) node_distance: Duration,
     paths: Paths,
     listeners: BTreeMap<String, Listener>,
     wires: BTreeMap<u64, Wire>,
@@ -100,6 +105,7 @@ impl Network {
             last_check: Moment::ZERO,
             changed: false,
             conditions,
+            node_distance: Duration::ZERO,
             paths: Paths::default(),
             listeners: BTreeMap::new(),
             wires: BTreeMap::new(),
@@ -177,7 +183,8 @@ impl Network {
         user_timeout: Option<Duration>,
     ) -> io::Result<SimStream> {
         loop {
-            let latency = self.lock().delay(from);
+            let distance = host_of(address).map_or(Duration::ZERO, |to| self.lock().distance(from, to));
+            let latency = self.lock().delay(from) + distance;
             clock.sleep_until(clock.now() + latency).await;
             let attempt = self.lock().attempt(clock.now(), from, address, user_timeout);
             match attempt {
@@ -226,6 +233,10 @@ impl Network {
     }
 }
 
+fn host_of(address: &str) -> Option<HostId> {
+    address.split('.').next()?.parse().ok()
+}
+
 impl Inner {
     /// Reads from one end of a connection.
     fn receive(
@@ -264,6 +275,10 @@ impl Inner {
         self.conditions.lost_permille <= HEALTHY_LOSS_PERMILLE
     }
 
+    fn distance(&self, from: HostId, to: HostId) -> Duration {
+        if from.max(to) < FIRST_OTHER_HOST { self.node_distance } else { Duration::ZERO }
+    }
+
     fn delay(&mut self, from: HostId) -> Duration {
         self.next += 1;
         Dice::of(self.seed, "connect", from << 32 | self.next).ms(STEP_MS, self.conditions.delay_max_ms)
@@ -276,9 +291,8 @@ impl Inner {
         address: &str,
         user_timeout: Option<Duration>,
     ) -> Attempt {
-        let Some(to) = address.split('.').next().and_then(|host_id| host_id.parse().ok()) else {
-            return Attempt::Refused;
-        };
+        let Some(to) = host_of(address) else { return Attempt::Refused };
+        let distance = self.distance(from, to);
         if self.paths.rejecting.contains(&(from, to)) {
             return Attempt::Refused;
         }
@@ -294,8 +308,10 @@ impl Inner {
         let dice = Dice::of(self.seed, "wire", from << 48 | to << 40 | *count);
         self.next += 1;
         let number = self.next;
-        self.wires.insert(number, Wire::new([from, to], dice, [user_timeout, listener.user_timeout], now));
-        listener.backlog.push_back((now + STEP, number, from));
+        let wire = Wire::new([from, to], distance, dice, [user_timeout, listener.user_timeout], now);
+        self.wires.insert(number, wire);
+        // The accept waits for the last packet of TCP's handshake.
+        listener.backlog.push_back((now + STEP + 2 * distance, number, from));
         if let Some(waker) = listener.waker.take() {
             waker.wake();
         }

@@ -17,6 +17,8 @@ pub(super) const ACCEPTED: EndIndex = 1;
 
 pub(crate) struct Wire {
     host_ids: [HostId; 2],
+    /// Added to the latency of everything.
+    distance: Duration,
     dice: Dice,
     /// `flows[end]` carries what `end` wrote.
     flows: [Flow; 2],
@@ -65,6 +67,7 @@ pub(super) enum ReadResult {
 impl Wire {
     pub(super) fn new(
         host_ids: [HostId; 2],
+        distance: Duration,
         dice: Dice,
         user_timeout: [Option<Duration>; 2],
         now: Moment,
@@ -72,6 +75,7 @@ impl Wire {
         let ends = user_timeout.map(|user_timeout| End { user_timeout, ..End::default() });
         Self {
             host_ids,
+            distance,
             dice,
             flows: Default::default(),
             ends,
@@ -136,11 +140,11 @@ impl Wire {
         }
         if self.ends[1 - end].closed && deliverable {
             // The other host responds with a reset.
-            let at = now + 2 * STEP;
+            let at = now + 2 * (STEP + self.distance);
             self.ends[end].broken.get_or_insert(at);
             return;
         }
-        let mut delay = self.dice.ms(STEP_MS, conditions.0);
+        let mut delay = self.distance + self.dice.ms(STEP_MS, conditions.0);
         if self.dice.within(0, 1_000) < conditions.1 {
             delay += self.dice.ms(200, 450);
         }
@@ -201,7 +205,7 @@ impl Wire {
         if std::mem::replace(&mut self.ends[end].closed, true) || !deliverable || self.flows[end].is_jammed {
             return;
         }
-        let after = self.dice.ms(STEP_MS, 8);
+        let after = self.distance + self.dice.ms(STEP_MS, 8);
         self.deliver_eof(end, now + after);
     }
 

@@ -51,7 +51,7 @@ impl World {
         Ok(())
     }
 
-    fn highest_term(&self) -> Option<u64> {
+    pub(super) fn highest_term(&self) -> Option<u64> {
         self.nodes.iter().filter_map(|node| node.node()).map(|node| node.stored_term()).max()
     }
 }

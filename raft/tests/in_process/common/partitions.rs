@@ -26,6 +26,8 @@ pub struct Partitions {
     pub small_mtu: Mutex<Option<(NodeId, usize)>>,
     /// The filters on connections that the first node opens to the second.
     pub filters: Mutex<BTreeMap<(NodeId, NodeId), Filter>>,
+    /// The round trip of each distant node's links.
+    round_trips: Arc<Mutex<BTreeMap<NodeId, Duration>>>,
 }
 
 /// What a firewall does to connections in one direction.
@@ -72,6 +74,19 @@ impl Partitions {
 
     pub fn heal(&self, id: NodeId) {
         self.isolated.lock().unwrap().remove(&id);
+    }
+
+    /// Sets the round trip of all links of these nodes, also on the open connections.
+    pub fn set_round_trip(&self, ids: impl IntoIterator<Item = NodeId>, round_trip: Duration) {
+        self.round_trips.lock().unwrap().extend(ids.into_iter().map(|id| (id, round_trip)));
+    }
+
+    fn round_trip(&self, ends: [Option<NodeId>; 2]) -> impl Fn() -> Duration + use<> {
+        let round_trips = Arc::clone(&self.round_trips);
+        move || {
+            let round_trips = round_trips.lock().unwrap();
+            ends.iter().flatten().filter_map(|id| round_trips.get(id)).max().copied().unwrap_or_default()
+        }
     }
 
     /// Drops everything that the node receives after a handshake. It can still send.
@@ -139,10 +154,19 @@ impl Partitions {
 
     /// Connects to an address, without faults.
     pub fn connect(&self, address: &str, unplugged: CancellationToken) -> io::Result<BoxedStream> {
+        self.connect_from(None, address, unplugged)
+    }
+
+    fn connect_from(
+        &self,
+        from: Option<NodeId>,
+        address: &str,
+        unplugged: CancellationToken,
+    ) -> io::Result<BoxedStream> {
         let port = self.ports.lock().unwrap().get(address).cloned();
         let port = port.filter(|port| !port.unplugged.is_cancelled() && !unplugged.is_cancelled());
         let port = port.ok_or(io::ErrorKind::ConnectionRefused)?;
-        let (near, far) = cable::connect([unplugged, port.unplugged]);
+        let (near, far) = cable::connect([unplugged, port.unplugged], self.round_trip([from, Some(port.id)]));
         port.incoming.send(Box::new(far)).map_err(|_| io::ErrorKind::ConnectionRefused)?;
         Ok(Box::new(near))
     }
@@ -181,7 +205,12 @@ impl PeerNetwork for FaultyNetwork {
                 Some(Filter::RejectsNew) => return Err(io::ErrorKind::ConnectionRefused.into()),
                 Some(Filter::DropsLarge) | None => {}
             }
-            let stream = self.partitions.connect(address, self.unplugged.clone())?;
+            let round_trip = self.partitions.round_trip([Some(self.id), other])();
+            if !round_trip.is_zero() {
+                // TCP's handshake takes one and a half round trips until the accept, and TLS would take another.
+                tokio::time::sleep(round_trip * 5 / 2).await;
+            }
+            let stream = self.partitions.connect_from(Some(self.id), address, self.unplugged.clone())?;
             Ok(Box::new(FaultyStream::new(self, other, stream)) as BoxedStream)
         })
     }

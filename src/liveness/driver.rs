@@ -43,8 +43,9 @@ const _: () = assert!(
 const MEMBERS_EVERY: Duration = Duration::from_secs(1);
 /// The timeout for a message and its reply.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The timeout for the quorum round that precedes the reply to a report.
-const QUORUM_TIMEOUT: Duration = Duration::from_millis(400);
+/// The timeout for the quorum round that precedes the reply to a report. The round can take two round trips, and
+/// the report itself takes one of [`MESSAGE_TIMEOUT`].
+const QUORUM_TIMEOUT: Duration = Duration::from_millis(700);
 /// The timeout for a node's part of a survey, beyond its round trip. A hung node delays a failover by this much.
 const SURVEY_TIMEOUT: Duration = Duration::from_millis(250);
 const PROPOSE_TIMEOUT: Duration = Duration::from_millis(2_500);

@@ -103,6 +103,10 @@ impl ReadBarrier {
 
     /// Joins or runs a round that starts after this call. An earlier round does not prove current leadership.
     async fn next_round(&self, deadline: Instant) -> Option<u64> {
+        // Sharing saves CPU, but waiting for the running round would cost up to two more round trips.
+        if self.witness.is_majority_distant() {
+            return self.ask_all_voters(deadline).await;
+        }
         let started_before = self.rounds_started.load(Ordering::SeqCst);
         let mut last = self.last_round.lock().await;
         match &mut *last {

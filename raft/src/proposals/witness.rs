@@ -35,6 +35,11 @@ impl Witness {
         (self.local.stored_term() == term && is_quorum(&self.raft, [self.local.id(), voter])).then_some(term)
     }
 
+    /// Whether every majority has a voter whose round trip exceeds [`REPLY_TIMEOUT`].
+    pub(super) fn is_majority_distant(&self) -> bool {
+        !self.local.members.load().effective.is_majority(|id| self.peers.round_trip(id) <= REPLY_TIMEOUT)
+    }
+
     /// Returns whether one voter confirms this node's leadership. `false` proves nothing.
     pub(super) async fn confirms(&self) -> bool {
         let voters = answering(&self.raft, self.monitor.election_timeout_max()).into_iter();

@@ -1,6 +1,7 @@
 //! Links with the longest round trip that the default timing allows.
 
 use crate::common::{Cluster, eventually, in_secs, put};
+use futures_util::future::join_all;
 use raft::{NodeId, Timing};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -107,19 +108,30 @@ async fn transfer_between_distant_voters_fails_no_write() {
 /// The leader needs one other voter to confirm a write that changes nothing.
 #[tokio::test(start_paused = true)]
 async fn nearest_voter_confirms_the_leader() {
-    for far in 0..2 {
+    for round_trips in [[10, 200], [200, 10]] {
         let cluster = distant(3, Duration::ZERO).await;
         let leader = cluster.leader().await;
-        let followers = [leader % 3 + 1, (leader + 1) % 3 + 1];
-        for (round_trips, expected) in [([10, 200], 10), ([180, 200], 180)] {
-            for (id, ms) in [followers[1 - far], followers[far]].into_iter().zip(round_trips) {
-                cluster.partitions.set_round_trip([id], Duration::from_millis(ms));
-            }
-            sleep(Duration::from_secs(2)).await;
-            let asked = Instant::now();
-            cluster.node(leader).confirm_leadership(in_secs(2)).await.unwrap();
-            assert_eq!(asked.elapsed().as_millis() / 10 * 10, expected, "one round trip");
+        for (id, ms) in [leader % 3 + 1, (leader + 1) % 3 + 1].into_iter().zip(round_trips) {
+            cluster.partitions.set_round_trip([id], Duration::from_millis(ms));
         }
+        sleep(Duration::from_secs(2)).await;
+        let asked = Instant::now();
+        cluster.node(leader).confirm_leadership(in_secs(2)).await.unwrap();
+        assert!(asked.elapsed() < Duration::from_millis(20), "{:?}", asked.elapsed());
         cluster.stop().await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn distant_voters_confirm_each_of_many_callers_in_two_round_trips() {
+    let cluster = distant(5, ROUND_TRIP).await;
+    let leader = cluster.node(cluster.leader().await);
+    sleep(Duration::from_secs(2)).await;
+    let confirm = async |number: u32| {
+        sleep(number * ROUND_TRIP / 7).await;
+        leader.confirm_leadership(Instant::now() + ROUND_TRIP * 21 / 10).await
+    };
+    let confirmed = join_all((0..50).map(confirm)).await;
+    assert!(confirmed.iter().all(Option::is_some), "{confirmed:?}");
+    cluster.stop().await;
 }

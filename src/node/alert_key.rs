@@ -20,6 +20,7 @@ impl ClusterKey {
             AlertKey::StateLimit
             | AlertKey::Joint
             | AlertKey::Unreached
+            | AlertKey::LeaderChanges
             | AlertKey::EvictionGuard
             | AlertKey::Adoption
             | AlertKey::NoMaster

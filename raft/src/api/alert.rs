@@ -129,6 +129,8 @@ pub enum AlertKey {
     DiskInodes,
     /// This node's wall clock differs from those of most others.
     Clock,
+    /// The leader keeps changing, and not because of transfers or crashes.
+    LeaderChanges,
 }
 
 const CREDENTIALS: &str = "credentials";
@@ -181,6 +183,7 @@ impl AlertKey {
             Self::ThreadLimit => "thread limit",
             Self::DiskInodes => "disk inodes",
             Self::Clock => "clock",
+            Self::LeaderChanges => "leader changes",
             Self::Unknown(key) => key,
         }
     }
@@ -209,7 +212,7 @@ impl AlertKey {
         candidates.find(|key| key.to_string() == encoded).unwrap_or_else(|| Self::Unknown(encoded.to_owned()))
     }
 
-    fn all(id: NodeId, credentials: &str) -> [Self; 38] {
+    fn all(id: NodeId, credentials: &str) -> [Self; 39] {
         [
             Self::NoLeader,
             Self::Unreached,
@@ -249,6 +252,7 @@ impl AlertKey {
             Self::ThreadLimit,
             Self::DiskInodes,
             Self::Clock,
+            Self::LeaderChanges,
         ]
     }
 }
@@ -278,7 +282,8 @@ mod tests {
              tail,directory,outdated directory,eviction guard,adoption,no users,no master,single \
              copy,unclean election,failover suspended,refused brokers,credentials peer \
              secret,node 7,version of node 7,refused by node 7,directory of node 7,start of node 7,state of \
-             7,commits stalled,link to node 7,connection limit,open files,thread limit,disk inodes,clock"
+             7,commits stalled,link to node 7,connection limit,open files,thread limit,disk inodes,clock,\
+             leader changes"
         );
         assert_eq!(encoded.map(|key| AlertKey::decode(&key)), keys);
         assert_eq!(AlertKey::decode("moon phase 3"), AlertKey::Unknown("moon phase 3".into()));

@@ -77,6 +77,9 @@ impl StatusReporter {
         let size = size_alert(self.applied.table().state_bytes(), self.local.options.state_bytes_max);
         alerts.extend(size.map(|text| Alert::new(&AlertKey::StateLimit, text)));
         let state = self.monitor.state();
+        // A learner is not told of transfers, so it would count them.
+        let changing = self.local.leader_changes.alert().filter(|_| state.is_voter);
+        alerts.extend(changing.map(|text| Alert::new(&AlertKey::LeaderChanges, text)));
         let members = self.members();
         let missing = if state.is_quorum_lost {
             Some(Alert::new(&AlertKey::NoLeader, no_leader_alert(state.silent_for, &members)))

@@ -1,6 +1,6 @@
 //! This node's identity, storage, lifecycle and disk state.
 
-use super::{AgreedClock, Alerts, Incarnation, Incarnations, MemberView, VoteLatency};
+use super::{AgreedClock, Alerts, Incarnation, Incarnations, LeaderChanges, MemberView, VoteLatency};
 use crate::api::{AlertKey, Directory, Member, Metrics, NodeId, Options, check_peer_address};
 use crate::util::{Lookups, Supervisor, WarnLimits, blocking};
 use parking_lot::{Mutex, MutexGuard};
@@ -30,6 +30,7 @@ pub(crate) struct LocalNode {
     pub(crate) incarnations: Incarnations,
     /// How long this node took to sync its last vote.
     pub(crate) vote_sync: Arc<VoteLatency>,
+    pub(crate) leader_changes: LeaderChanges,
     pub(crate) lookups: Lookups,
     /// The host that each member last connected from. It stands in for a name that has never resolved.
     pub(crate) caller_hosts: Mutex<BTreeMap<NodeId, String>>,
@@ -66,6 +67,7 @@ impl LocalNode {
             lifecycle,
             incarnations,
             vote_sync: Arc::default(),
+            leader_changes: LeaderChanges::default(),
             lookups: Lookups::default(),
             caller_hosts: Mutex::default(),
             silent_term: AtomicU64::new(0),

@@ -87,6 +87,7 @@ impl Succession {
         if !(is_disconnected() && self.connector.is_port_closed(leader.node).await && is_disconnected()) {
             return Reply::LeaderMayLive;
         }
+        self.local.leader_changes.expect_end_of(leader.term);
         if !self.may_lead() {
             return Reply::Unavailable("this node cannot lead".into());
         }

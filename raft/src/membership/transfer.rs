@@ -101,6 +101,7 @@ impl LeadershipTransfer {
             self.monitor.cancel_transfer();
             return ProposalOutcome::refused(format!("node {successor} did not catch up in time"));
         }
+        self.local.leader_changes.expect_end_of(before.term);
         if let Err(e) = self.raft.trigger().transfer_leader(successor).await {
             return ProposalOutcome::refused(e.to_string());
         }

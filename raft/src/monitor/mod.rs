@@ -101,6 +101,7 @@ impl Monitor {
     pub(crate) fn publish_leadership(&self, now: LeaderState) {
         if now.leader.is_some() {
             self.local.metrics.note_leader(now.term);
+            self.local.leader_changes.note_leader(now.term);
         }
         let before = self.leadership();
         if before == now {

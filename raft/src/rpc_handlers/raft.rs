@@ -28,6 +28,9 @@ pub(crate) struct RaftRpc {
 
 impl RaftRpc {
     pub(crate) async fn handle(&self, request: Request) -> Reply {
+        if let Request::TimeoutNow { from, .. } = &request {
+            self.local.leader_changes.expect_end_of(from.term);
+        }
         match request {
             Request::Append(append) => self.append(append).await,
             Request::Vote(request) => self.vote(request, false).await,

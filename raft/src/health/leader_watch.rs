@@ -1,25 +1,29 @@
 //! Makes a leader give way if writes fail although its heartbeats are answered, and another leader would do better.
 //! Raft alone would keep it for good.
 
+use super::link_watch::REPORTS_APART_MAX;
 use super::reports;
 use crate::api::{AlertKey, NodeId};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::raft::{Raft, answering, committed};
-use crate::local::LocalNode;
+use crate::local::{LocalNode, MemberSet};
 use crate::membership::transfer::LeadershipTransfer;
 use crate::monitor::Monitor;
+use crate::peer::message::Health;
 use crate::peer::peers::Peers;
 use crate::proposals::proposer::Proposer;
 use futures_util::future::join;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use storage::LogId;
 use tokio::time::{Instant, sleep, timeout};
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(4);
-/// A verdict on the links must still hold after this time, since the reports may predate a repair.
-const RECHECK_DELAY: Duration = Duration::from_secs(2);
+const WRITE_CHECK_INTERVAL: Duration = Duration::from_secs(4);
+const LINK_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// Enough checks that every voter has reported a fault by the last, if any voter had by the first.
+const LINK_CHECKS: u128 = 1 + REPORTS_APART_MAX.as_millis().div_ceil(LINK_CHECK_INTERVAL.as_millis());
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Counting polls leaves out a pause of this process.
 const STALLED_POLLS: u32 = 20;
@@ -48,7 +52,7 @@ impl LeaderWatch {
     async fn watch_writes(&self) {
         let me = self.local.id();
         loop {
-            sleep(CHECK_INTERVAL).await;
+            sleep(WRITE_CHECK_INTERVAL).await;
             let mut was_idle = false;
             while let Some(term) = self.stalled_term().await {
                 // With no entry waiting for a disk or a peer, the fault is in this process.
@@ -99,22 +103,26 @@ impl LeaderWatch {
         (state.leader == Some(self.local.id())).then_some(state.term)
     }
 
+    /// The reports may predate the fault, so a voter must have the better links in each of [`LINK_CHECKS`] checks in a
+    /// row. Counting them leaves out a pause of this process.
     async fn watch_links(&self) {
+        let mut streaks = BTreeMap::<(u64, NodeId), u128>::new();
         loop {
-            sleep(CHECK_INTERVAL).await;
+            sleep(LINK_CHECK_INTERVAL).await;
+            let before = std::mem::take(&mut streaks);
             let Some(term) = self.led_term() else { continue };
-            if self.better_linked().await.is_none() {
-                continue;
+            for id in self.better_linked().await {
+                streaks.insert((term, id), before.get(&(term, id)).map_or(1, |checks| checks + 1));
             }
-            sleep(RECHECK_DELAY).await;
-            if let Some(successor) = self.better_linked().await {
+            if let Some((&(_, successor), _)) = streaks.iter().find(|(_, checks)| **checks >= LINK_CHECKS) {
                 self.give_way(term, Some(successor), "its links to a majority fail").await;
+                streaks.clear();
             }
         }
     }
 
-    /// Returns a voter that has working links to a majority and back, if this node does not.
-    async fn better_linked(&self) -> Option<NodeId> {
+    /// Collects the reports for [`better_linked`].
+    async fn better_linked(&self) -> Vec<NodeId> {
         let (me, members) = (self.local.id(), self.local.members.snapshot());
         let mut reports = reports::of_others(&self.local, &self.peers).await;
         let mut own = reports::own(&self.local);
@@ -122,14 +130,13 @@ impl LeaderWatch {
         if self.local.alerts.is_raised(&AlertKey::CommitsStalled) {
             let loses_appends = |id: &NodeId| self.peers.peer(*id).pace.loses_appends(STALLED_AFTER);
             own.failing_links.extend(reports.keys().copied().filter(loses_appends));
+            // No write succeeds now, so an older build cannot do worse.
+            for report in reports.values_mut() {
+                report.get_or_insert_default();
+            }
         }
-        reports.insert(me, own);
-        let works = |from, to| reports.get(&from).is_some_and(|report| !report.failing_links.contains(&to));
-        let is_usable = |leader| {
-            members.effective.is_majority(|id| id == leader || (works(id, leader) && works(leader, id)))
-        };
-        let mut candidates = reports.iter().filter(|(_, report)| !report.has_disk_trouble).map(|(id, _)| *id);
-        candidates.find(|id| is_usable(*id)).filter(|_| !is_usable(me))
+        reports.insert(me, Some(own));
+        better_linked(me, &members.effective, &reports)
     }
 
     async fn give_way(&self, term: u64, successor: Option<NodeId>, why: &str) {
@@ -148,5 +155,41 @@ impl LeaderWatch {
         let replaced = leadership.wait_for(|now| now.term > term);
         let _ = timeout(SILENT_TIMEOUTS * self.monitor.election_timeout_max(), replaced).await;
         self.local.silent_term.store(0, Ordering::Relaxed);
+    }
+}
+
+/// Returns the voters that have working links to a majority and back, if the leader `me` does not. A voter that
+/// responds without a report is no evidence against the leader, and none for another voter.
+fn better_linked(me: NodeId, members: &MemberSet, reports: &BTreeMap<NodeId, Option<Health>>) -> Vec<NodeId> {
+    let is_usable = |leader: NodeId| {
+        let works = |from, to| match reports.get(&from) {
+            Some(Some(report)) => !report.failing_links.contains(&to),
+            Some(None) => leader == me,
+            None => false,
+        };
+        members.is_majority(|id| id == leader || (works(id, leader) && works(leader, id)))
+    };
+    let able = reports.iter().filter(|(_, report)| report.as_ref().is_some_and(|it| !it.has_disk_trouble));
+    able.map(|(id, _)| *id).filter(|id| !is_usable(me) && is_usable(*id)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Node 1 leads. Each voter reports the links that fail, or is an older build.
+    fn successors(failing: &[Option<&[NodeId]>]) -> Vec<NodeId> {
+        let health = |links: &[NodeId]| Health { failing_links: links.to_vec(), has_disk_trouble: false };
+        let reports: BTreeMap<_, _> = (1..).zip(failing.iter().map(|links| links.map(health))).collect();
+        let members = MemberSet { voters: reports.keys().copied().collect(), ..MemberSet::default() };
+        better_linked(1, &members, &reports)
+    }
+
+    #[test]
+    fn silence_of_an_older_build_moves_no_leader() {
+        assert_eq!(successors(&[Some(&[2, 3]), Some(&[]), Some(&[])]), [2, 3]);
+        assert_eq!(successors(&[Some(&[2, 3]), None, None]), [0; 0]);
+        assert_eq!(successors(&[Some(&[2, 3]), Some(&[]), None]), [0; 0]);
+        assert_eq!(successors(&[Some(&[2, 3]), Some(&[]), Some(&[]), Some(&[]), None]), [0; 0]);
     }
 }

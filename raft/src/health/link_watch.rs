@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// Each probe costs a TLS handshake, and a leader that cannot be reached must give way within 30 s.
+/// Each probe costs a TLS handshake, and a leader that cannot be reached must give way within 45 s.
 const PROBE_INTERVAL: Duration = Duration::from_secs(8);
 /// Replaces [`PROBE_INTERVAL`] after a failure.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -32,6 +32,12 @@ const IDLE_MAX: Duration = Duration::from_secs(3);
 /// this process, and the time a restart of the peer.
 const FAILURES_MIN: u32 = 3;
 const FAILING_FOR: Duration = Duration::from_secs(6);
+/// The longest time from a fault to its alert: the next probe is due, waits for one of another link, and then fails
+/// slowly each time.
+const REPORTED_WITHIN: Duration =
+    PROBE_INTERVAL.saturating_add(IDLE_MAX.saturating_add(RETRY_DELAY).saturating_mul(1 + FAILURES_MIN));
+/// If links fail at the same moment, one node can know it this much earlier than another.
+pub(super) const REPORTS_APART_MAX: Duration = REPORTED_WITHIN.saturating_sub(FAILING_FOR);
 /// A slower reply says too little about the clock.
 const CLOCK_ROUND_TRIP_MAX: Duration = Duration::from_secs(2);
 /// More than a jumbo frame.

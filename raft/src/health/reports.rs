@@ -25,8 +25,8 @@ pub(crate) fn own(local: &LocalNode) -> Health {
 }
 
 /// Returns the reports of the other voters that respond. They travel with the heartbeats, which may be all that
-/// still gets through. An older build that responds counts as free of trouble.
-pub(super) async fn of_others(local: &LocalNode, peers: &Peers) -> BTreeMap<NodeId, Health> {
+/// still gets through. An older build responds without a report.
+pub(super) async fn of_others(local: &LocalNode, peers: &Peers) -> BTreeMap<NodeId, Option<Health>> {
     let members = local.members.snapshot();
     let limit = Limit::Deadline(Instant::now() + REPLY_TIMEOUT);
     let ask = |id: NodeId| async move {
@@ -34,8 +34,8 @@ pub(super) async fn of_others(local: &LocalNode, peers: &Peers) -> BTreeMap<Node
         let reply = peer.call(ChannelKind::Control, &Request::Health, limit).await.ok()?;
         let is_older = peer.info().is_some_and(|info| info.capabilities & ANSWERS_PROBES == 0);
         match reply {
-            Reply::Health(health) => Some((id, health)),
-            _ => is_older.then(|| (id, Health::default())),
+            Reply::Health(health) => Some((id, Some(health))),
+            _ => is_older.then_some((id, None)),
         }
     };
     let others = members.effective.voters.iter().copied().filter(|id| *id != local.id());

@@ -10,25 +10,34 @@ use tokio::time::{Instant, sleep, sleep_until};
 /// Heartbeats are most of what these tests compute.
 const TIMING: Timing = Timing { heartbeat_ms: 400, election_min_ms: 1_000, election_max_ms: 1_500 };
 /// Longer than a leader takes to act on the reports.
-const VERDICT_WITHIN: Duration = Duration::from_secs(9);
+const VERDICT_WITHIN: Duration = Duration::from_secs(20);
+/// The manual's bounds.
+const REPORTED_WITHIN: Duration = Duration::from_secs(30);
+const GIVES_WAY_WITHIN: Duration = Duration::from_secs(45);
 
-/// Waits for as long as the manual allows.
-async fn eventually(what: &str, condition: impl Fn() -> bool) {
-    let deadline = in_secs(30);
+async fn within(limit: Duration, what: &str, condition: impl Fn() -> bool) {
+    let deadline = Instant::now() + limit;
     while !condition() {
-        assert!(Instant::now() < deadline, "not within 30 s: {what}");
+        assert!(Instant::now() < deadline, "not within {limit:?}: {what}");
         sleep(Duration::from_millis(250)).await;
     }
 }
 
-/// Returns an idle cluster, its leader and its followers.
+/// Returns an idle cluster, its leader and its followers, at the worst moment for a link to fail: the followers have
+/// just probed theirs, and the leader is about to.
 async fn settled<const FOLLOWERS: usize>() -> (Cluster, NodeId, [NodeId; FOLLOWERS]) {
     let begun = Instant::now();
-    let cluster = Cluster::started(FOLLOWERS + 1, |options| options.timing = TIMING).await;
+    let mut cluster = Cluster::started(FOLLOWERS + 1, |options| options.timing = TIMING).await;
     let leader = cluster.leader().await;
-    // Just after a round of probes, which is the worst moment for a link to fail.
-    sleep_until(begun + Duration::from_millis(8_200)).await;
     let followers: Vec<_> = cluster.running().into_iter().filter(|id| *id != leader).collect();
+    // A node probes a second after its start, and then every eight.
+    for (id, ms) in followers.iter().zip((7_000..).step_by(200)) {
+        sleep_until(begun + Duration::from_millis(ms)).await;
+        cluster.kill(*id);
+        cluster.start(*id).await;
+    }
+    sleep_until(begun + Duration::from_millis(8_900)).await;
+    assert_eq!(cluster.leader().await, leader);
     (cluster, leader, followers.try_into().unwrap())
 }
 
@@ -52,10 +61,13 @@ fn alerted_links(cluster: &Cluster) -> BTreeSet<(NodeId, NodeId)> {
 async fn assert_reported(cluster: Cluster, leader: NodeId, links: &[(NodeId, NodeId)], how: Filter) {
     let before = cluster.node(leader).status();
     filter(&cluster, links, how);
-    eventually("the links are reported", || alerted_links(&cluster) == links.iter().copied().collect()).await;
+    within(REPORTED_WITHIN, "the links are reported", || {
+        alerted_links(&cluster) == links.iter().copied().collect()
+    })
+    .await;
     sleep(VERDICT_WITHIN).await;
     cluster.partitions.filters.lock().unwrap().clear();
-    eventually("the alerts end", || alerted_links(&cluster).is_empty()).await;
+    within(REPORTED_WITHIN, "the alerts end", || alerted_links(&cluster).is_empty()).await;
     let after = cluster.node(leader).status();
     assert_eq!((after.leadership, after.last), (before.leadership, before.last), "{links:?}: {how:?}");
     cluster.stop().await;
@@ -73,9 +85,38 @@ async fn failing_link_is_reported_with_its_direction() {
 
 #[tokio::test(start_paused = true)]
 async fn leader_stays_if_no_other_has_better_links() {
+    for how in [RejectsNew, DropsLarge] {
+        let (cluster, leader, [a, b]) = settled().await;
+        let all = [(a, b), (b, a), (a, leader), (leader, a), (b, leader), (leader, b)];
+        assert_reported(cluster, leader, &all, how).await;
+    }
+}
+
+/// Lost packets take longer to notice than a refusal.
+#[tokio::test(start_paused = true)]
+async fn leader_stays_if_the_others_notice_their_fault_later() {
     let (cluster, leader, [a, b]) = settled().await;
-    let all = [(a, b), (b, a), (a, leader), (leader, a), (b, leader), (leader, b)];
-    assert_reported(cluster, leader, &all, RejectsNew).await;
+    let term = cluster.node(leader).stored_term();
+    filter(&cluster, &[(leader, a), (leader, b)], RejectsNew);
+    filter(&cluster, &[(a, b), (b, a), (a, leader), (b, leader)], DropsLarge);
+    sleep(GIVES_WAY_WITHIN).await;
+    assert_eq!(cluster.node(leader).is_leader_with_lease(), Some(term));
+    cluster.stop().await;
+}
+
+/// Each time, the leader is the first to know. Two such moments do not add up to a verdict.
+#[tokio::test(start_paused = true)]
+async fn leader_stays_if_all_links_fail_again_and_again() {
+    let (cluster, leader, [a, b]) = settled().await;
+    let term = cluster.node(leader).stored_term();
+    for _ in 0..4 {
+        filter(&cluster, &[(a, b), (b, a), (a, leader), (leader, a), (b, leader), (leader, b)], RejectsNew);
+        sleep(Duration::from_secs(12)).await;
+        cluster.partitions.filters.lock().unwrap().clear();
+        sleep(Duration::from_secs(4)).await;
+    }
+    assert_eq!(cluster.node(leader).is_leader_with_lease(), Some(term));
+    cluster.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -84,7 +125,7 @@ async fn leader_that_a_majority_cannot_use_gives_way() {
         let (cluster, leader, followers @ [a, b]) = settled().await;
         filter(&cluster, &followers.map(|id| if is_inbound { (id, leader) } else { (leader, id) }), how);
         let leads = |id| cluster.node(id).leadership().borrow().leading;
-        eventually(&format!("a follower leads after {how:?}"), || leads(a) || leads(b)).await;
+        within(GIVES_WAY_WITHIN, &format!("a follower leads after {how:?}"), || leads(a) || leads(b)).await;
         let term = cluster.node(cluster.leader_among(&followers).await).stored_term();
         for id in followers {
             cluster.node(id).propose(put("k", &id.to_string()), in_secs(1)).await.unwrap();
@@ -101,8 +142,10 @@ async fn leader_of_five_needs_two_followers() {
     assert_reported(cluster, leader, &[(a, leader), (b, leader)], DropsAll).await;
     let (cluster, leader, followers @ [a, b, c, _]) = settled().await;
     filter(&cluster, &[(a, leader), (b, leader), (c, leader)], DropsAll);
-    eventually("it gives way", || followers.iter().any(|id| cluster.node(*id).leadership().borrow().leading))
-        .await;
+    within(GIVES_WAY_WITHIN, "it gives way", || {
+        followers.iter().any(|id| cluster.node(*id).leadership().borrow().leading)
+    })
+    .await;
     cluster.stop().await;
 }
 

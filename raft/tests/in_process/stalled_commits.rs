@@ -17,7 +17,7 @@ async fn stall(cluster: &Cluster, leader: NodeId) {
 #[tokio::test(start_paused = true)]
 async fn leader_whose_link_drops_large_entries_gives_way() {
     let cluster = Cluster::started(3, |_| ()).await;
-    let (leader, deadline) = (cluster.leader().await, in_secs(30));
+    let (leader, deadline) = (cluster.leader().await, in_secs(45));
     *cluster.partitions.small_mtu.lock().unwrap() = Some((leader, 20_000));
     stall(&cluster, leader).await;
     let other = cluster.node(cluster.follower_of(leader));

@@ -7,7 +7,7 @@ use crate::network::Filter;
 use raft::{AlertKey, NodeId};
 use std::time::Duration;
 
-const NOTICED_WITHIN: Duration = Duration::from_secs(30);
+const NOTICED_WITHIN: Duration = Duration::from_secs(45);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl World {

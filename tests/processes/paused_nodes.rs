@@ -8,6 +8,8 @@ use crate::process::{
     Node, StoppedNode, all_ready, cluster, leader, metric, removed, stable_cluster, until,
     until_broker_count, why_removed,
 };
+use std::io::Read;
+use std::net::TcpStream;
 use std::time::Duration;
 
 /// A paused process sees no heartbeats, but that does not mean the broker is dead.
@@ -103,4 +105,22 @@ fn brokers_that_reconnect_to_a_paused_node_stay() {
         assert_eq!(why_removed(follower, &address(broker)), [""; 0], "broker {broker}");
     }
     assert_eq!(removed(follower).0, 0, "expired");
+}
+
+/// While a node is paused, its kernel accepts the peers' connections, which they then give up.
+#[test]
+fn abandoned_peer_connections_are_not_logged_as_strangers() {
+    const WARNING: &str = "Restrict this port";
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path(), &[]);
+    let connect =
+        |count| -> Vec<_> { (0..count).map(|_| TcpStream::connect(node.peers()).unwrap()).collect() };
+    node.pause(true);
+    drop(connect(100));
+    node.pause(false);
+    // The node closes this one after the handshake timeout, by when it has judged the others.
+    connect(1)[0].read_to_end(&mut Vec::new()).unwrap();
+    assert!(!node.has_logged(WARNING));
+    let _strangers = connect(40);
+    node.logged_until(WARNING);
 }

@@ -1,4 +1,4 @@
-//! Probes this node's links to all other members.
+//! Probes this node's links to the other members.
 //!
 //! Heartbeats prove little: they are small, use connections that are already open, and go only from the leader to
 //! the followers. A write through a follower, or the next election, needs more. So each node regularly sends each
@@ -54,8 +54,16 @@ struct Link {
     due: Instant,
     /// The number of failures in a row, and when the first of those probes began.
     failures: Option<(u32, Instant)>,
+    /// The cause that the alert names, while it is raised.
+    reported: Option<String>,
     /// How far the member's clock was ahead at the last probe, if that is known.
     clock_offset_ms: Option<i64>,
+}
+
+impl Link {
+    fn new(due: Instant, clock_offset_ms: Option<i64>) -> Self {
+        Self { due, failures: None, reported: None, clock_offset_ms }
+    }
 }
 
 impl LinkWatch {
@@ -74,7 +82,7 @@ impl LinkWatch {
                 self.local.alerts.clear(&AlertKey::LinkTo { node: id });
             }
             for id in others {
-                links.entry(id).or_insert(Link { due: now, failures: None, clock_offset_ms: None });
+                links.entry(id).or_insert(Link::new(now, None));
             }
             let due = links.iter_mut().filter(|(_, link)| link.due <= now);
             join_all(due.map(|(id, link)| self.check(*id, link))).await;
@@ -86,9 +94,15 @@ impl LinkWatch {
         }
     }
 
+    /// Returns the members that a write or an election can need a link to. Two learners need none between them.
     fn others(&self) -> BTreeSet<NodeId> {
-        let mut ids = self.local.members.load().ids();
-        if ids.remove(&self.local.id()) && !self.local.members.is_removed() { ids } else { BTreeSet::new() }
+        let (me, members) = (self.local.id(), self.local.members.load());
+        let mut ids = members.ids();
+        if !ids.remove(&me) || self.local.members.is_removed() {
+            return BTreeSet::new();
+        }
+        ids.retain(|id| members.is_voter(me) || members.is_voter(*id));
+        ids
     }
 
     async fn check(&self, id: NodeId, link: &mut Link) {
@@ -97,7 +111,7 @@ impl LinkWatch {
         let is_raised = self.local.alerts.is_raised(&key);
         match result {
             Ok(offset) => {
-                *link = Link { due: begun + PROBE_INTERVAL, failures: None, clock_offset_ms: offset };
+                *link = Link::new(begun + PROBE_INTERVAL, offset);
                 if is_raised {
                     self.local.alerts.clear(&key);
                     tracing::info!("the link from node {me} to node {id} works again");
@@ -106,15 +120,15 @@ impl LinkWatch {
             Err(why) => {
                 let (count, since) =
                     link.failures.map_or((1, begun), |(count, since)| (count.saturating_add(1), since));
-                *link = Link {
-                    due: Instant::now() + RETRY_DELAY,
-                    failures: Some((count, since)),
-                    clock_offset_ms: None,
-                };
-                if !is_raised && count >= FAILURES_MIN && since.elapsed() >= FAILING_FOR {
+                link.due = Instant::now() + RETRY_DELAY;
+                link.failures = Some((count, since));
+                link.clock_offset_ms = None;
+                let is_reported = is_raised && link.reported.as_ref() == Some(&why);
+                if !is_reported && count >= FAILURES_MIN && since.elapsed() >= FAILING_FOR {
                     self.local
                         .alerts
                         .raise(key, format!("the link from node {me} to node {id} fails: {why}"));
+                    link.reported = Some(why);
                 }
             }
         }

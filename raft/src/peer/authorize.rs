@@ -70,7 +70,6 @@ pub(crate) fn is_member(local: &LocalNode, caller: &NodeInfo) -> bool {
 pub(crate) fn refused_by_peer(local: &LocalNode, target: NodeId, address: &str, refusal: &Refusal) {
     let me = local.id();
     let text = match refusal {
-        Refusal::OtherNode(other) if is_replaced(local, target, *other) => return,
         Refusal::OtherNode(other) => {
             format!("{address}, the address of node {target}, leads to node {other}: correct the address")
         }
@@ -178,10 +177,14 @@ pub(super) fn replacement(id: NodeId, address: &str) -> String {
     )
 }
 
-/// Whether `found` responds at the address of `target` because it replaced that node, which `--members` may
-/// still list.
-fn is_replaced(local: &LocalNode, target: NodeId, found: NodeId) -> bool {
+/// Whether `found` may respond at the address of `target` because it replaces that node, or has replaced it. The
+/// address is known to be wrong only if `found` belongs to another cluster, or at another address.
+pub(super) fn may_replace(local: &LocalNode, target: NodeId, found: &NodeInfo) -> bool {
+    if found.cluster_id.zip(local.directory.cluster_id()).is_some_and(|(theirs, ours)| theirs != ours) {
+        return false;
+    }
     let members = local.members.load();
-    let joins = found == local.id() && local.options.members.iter().all(|member| member.id != found);
-    members.contact(target).is_none() && (joins || members.contact(found).is_some())
+    let has_replaced = members.contact(target).is_none() && members.contact(found.node_id).is_some();
+    let (theirs, expected) = (local.addresses(found.node_id), local.addresses(target));
+    has_replaced || theirs.is_empty() || theirs.iter().any(|address| expected.contains(address))
 }

@@ -1,6 +1,6 @@
 //! Connects to a node by trying each of its addresses in turn.
 
-use super::authorize::{log_truncated_tail, refused_by_peer};
+use super::authorize::{log_truncated_tail, may_replace, refused_by_peer};
 use super::connection::Connection;
 use super::connector::{Authenticated, Connector, Target, broken};
 use super::handshake::{ChannelKind, HandshakeError, Refusal};
@@ -162,7 +162,11 @@ impl Dialer {
         target: Target,
         Endpoint { name, address }: &Endpoint,
     ) -> Result<Connection, HandshakeError> {
-        let mut conn = self.connector.shake_hands(target, name, address).await?;
+        let mut conn = match self.connector.shake_hands(target, name, address).await {
+            // A node that stops hangs up just like one with a different secret, but only once.
+            Err(HandshakeError::Secret) => self.connector.shake_hands(target, name, address).await,
+            first => first,
+        }?;
         let process = exchange_with_server(&self.connector, &mut conn, address).await?;
         let Authenticated { stream, info, .. } = conn;
         Ok(Connection::new(stream, info, process, &self.local().lifecycle.tasks))
@@ -172,8 +176,7 @@ impl Dialer {
     fn report(&self, target: NodeId, failed: &[DialFailure]) {
         let local = self.local();
         let mut other_version = false;
-        // A node that is killed during a handshake hangs up just like one with a different secret. Clear that
-        // false alert once it refuses connections.
+        // A node that is down rejects nothing any more.
         let is_down = |failed: &DialFailure| matches!(&failed.error, HandshakeError::Broken(e) if e.kind() == ErrorKind::ConnectionRefused);
         if failed.iter().all(is_down) {
             local.alerts.clear(&AlertKey::Peer(target));
@@ -182,6 +185,8 @@ impl Dialer {
             match error {
                 // A name may resolve to several nodes. It is only wrong if none of them is the target.
                 HandshakeError::Refused(Refusal::OtherNode(_), _) if !all_are_others(failed) => {}
+                HandshakeError::Refused(Refusal::OtherNode(_), found)
+                    if may_replace(local, target, found) => {}
                 HandshakeError::Refused(refusal, _) => {
                     other_version |= matches!(refusal, Refusal::OtherVersion(_));
                     refused_by_peer(local, target, at, refusal);

@@ -22,12 +22,15 @@ use std::time::Duration;
 use storage::limits::PEER_FRAME_BYTES_MAX;
 use tokio::io::{AsyncRead, BufReader};
 use tokio::sync::{Semaphore, mpsc};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, interval_at, sleep};
 
 /// The interval between keepalive frames while a request is being handled.
 const WORKING_INTERVAL: Duration = Duration::from_secs(1);
 /// The backoff after a failed accept, for example when file descriptors run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Longer than a distant node's handshake, and shorter than the timeout for a silent connection.
+const CROWD_CHECK_DELAY: Duration = Duration::from_secs(1);
 
 /// A future that resolves to the reply.
 pub(crate) type Handled<'a> = Pin<Box<dyn Future<Output = Reply> + Send + 'a>>;
@@ -48,6 +51,7 @@ pub(crate) trait ConnectionHandler: Send + Sync + 'static {
 pub(crate) async fn run(local: Arc<LocalNode>, network: Arc<dyn PeerNetwork>, handler: Arc<dyn RpcHandler>) {
     let slots = Arc::new(ConnectionSlots::default());
     let connector = Connector::new(Arc::clone(&local), Arc::clone(&network));
+    let mut crowd_check = None;
     loop {
         let accepted = tokio::select! {
             biased;
@@ -63,13 +67,9 @@ pub(crate) async fn run(local: Arc<LocalNode>, network: Arc<dyn PeerNetwork>, ha
             }
         };
         let (slot, evicted_another) = slots.acquire(&from);
-        if evicted_another {
-            let text = format!(
-                "{UNAUTHENTICATED_MAX} connections to the peer port, or {UNAUTHENTICATED_PER_HOST_MAX} from \
-                 one address, have not finished their handshake: closed the oldest to accept one from \
-                 {from}. Restrict this port to cluster nodes"
-            );
-            local.warn("unproven connections", text);
+        if evicted_another && crowd_check.as_ref().is_none_or(JoinHandle::is_finished) {
+            let check = warn_if_crowded(Arc::clone(&local), Arc::clone(&slots), from.clone());
+            crowd_check = Some(local.lifecycle.tasks.spawn(check));
         }
         let local = Arc::clone(&local);
         let handler = Arc::clone(&handler);
@@ -84,6 +84,20 @@ pub(crate) async fn run(local: Arc<LocalNode>, network: Arc<dyn PeerNetwork>, ha
                 () = connection => {}
             }
         });
+    }
+}
+
+/// Follows an eviction. After a pause of this process, the port is full of connections that its peers have given up,
+/// but those end at once.
+async fn warn_if_crowded(local: Arc<LocalNode>, slots: Arc<ConnectionSlots>, from: String) {
+    let waited = local.lifecycle.stop.run_until_cancelled(sleep(CROWD_CHECK_DELAY)).await;
+    if waited.is_some() && slots.is_crowded() {
+        let text = format!(
+            "{UNAUTHENTICATED_MAX} connections to the peer port, or {UNAUTHENTICATED_PER_HOST_MAX} from one \
+             address, have not finished their handshake: closed the oldest to accept one from {from}. \
+             Restrict this port to cluster nodes"
+        );
+        local.warn("unproven connections", text);
     }
 }
 

@@ -49,6 +49,13 @@ impl ConnectionSlots {
         queue.push(&ticket, holder);
         (Slot { slots: Arc::clone(self), ticket }, did_evict)
     }
+
+    /// Whether unauthenticated connections hold most of the slots that one host may have.
+    pub(crate) fn is_crowded(&self) -> bool {
+        let waiting =
+            self.0.lock().iter().filter(|holder| matches!(holder, Holder::Unauthenticated { .. })).count();
+        waiting >= UNAUTHENTICATED_PER_HOST_MAX * 3 / 4
+    }
 }
 
 /// Evicts the oldest matching connection if there are at least `max` of them.

@@ -2,7 +2,7 @@
 
 use crate::common::partitions::Filter::{self, DropsAll, DropsLarge, RejectsNew};
 use crate::common::{Cluster, in_secs, put};
-use raft::{NodeId, Timing};
+use raft::{Member, MemberChange, NodeId, Timing};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -164,5 +164,35 @@ async fn short_outages_and_hung_disks_fail_no_link() {
     }
     cluster.disks.iter().for_each(|disk| disk.log.hang(false));
     assert_eq!(cluster.node(leader).is_leader_with_lease(), Some(term));
+    cluster.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn link_between_learners_counts_once_one_of_them_votes() {
+    let (mut cluster, leader, [voter, _]) = settled().await;
+    let [a, b] = [(); 2].map(|()| cluster.add_non_member());
+    for id in [a, b] {
+        let add = MemberChange::AddLearner(Member { id, address: cluster.start(id).await });
+        cluster.node(leader).change_members(add, in_secs(10)).await.unwrap();
+    }
+    let needed = [(a, voter), (voter, b)];
+    filter(&cluster, &[(a, b), (b, a)], RejectsNew);
+    filter(&cluster, &needed, RejectsNew);
+    sleep(REPORTED_WITHIN).await;
+    assert_eq!(alerted_links(&cluster), needed.into());
+
+    cluster.partitions.filters.lock().unwrap().retain(|link, _| !needed.contains(link));
+    cluster.node(leader).change_members(MemberChange::Promote(a), in_secs(10)).await.unwrap();
+    within(REPORTED_WITHIN, "it is reported", || alerted_links(&cluster) == [(a, b), (b, a)].into()).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn alert_names_the_present_cause() {
+    let (cluster, _, [a, b]) = settled().await;
+    for (how, cause) in [(RejectsNew, "firewalls"), (DropsLarge, "MTU")] {
+        filter(&cluster, &[(a, b)], how);
+        within(REPORTED_WITHIN, cause, || cluster.node(a).status().alerts.contains(cause)).await;
+    }
     cluster.stop().await;
 }

@@ -15,6 +15,7 @@ mod disk_faults;
 mod distance;
 mod divergence;
 mod dns;
+mod handshake_alerts;
 mod leader_changes;
 mod leaderless;
 mod limits;

@@ -5,7 +5,7 @@ use crate::leases::{
     TIMEOUT, assert_live_broker_stayed, live_broker_on_all_nodes, outlast, until_registered,
 };
 use crate::process::{
-    Node, Play, STABLE, failure_of, removed, run, stable_cluster, status, stdout_of, until,
+    Node, Play, STABLE, failure_of, free_address, removed, run, stable_cluster, status, stdout_of, until,
 };
 use raft_namesrv::wire::codes::request::PUT_KV_CONFIG;
 use std::path::Path;
@@ -23,6 +23,20 @@ fn voter(id: &str, members: &[Node], dir: &Path) -> Node {
     });
     node.boot_line();
     node
+}
+
+#[test]
+fn first_node_warns_at_each_start_until_it_lists_the_others() {
+    const WARNING: &str = "--members lists no other node";
+    let dir = tempfile::tempdir().unwrap();
+    let peers = free_address();
+    let nodes = [Node::start(&dir.path().join("1"), &[&["--peer-listen", &peers], STABLE].concat())];
+    let second = voter("2", &nodes, dir.path());
+    let [first] = nodes;
+    let warning = first.logged_until(WARNING).pop().unwrap();
+    assert!(warning.contains(&format!("1={},2={}", first.peers(), second.peers())), "{warning}");
+    first.stop().start_unready().logged_until(WARNING);
+    assert!(!second.has_logged(WARNING));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use crate::api::{Member, NodeId};
 use arc_swap::ArcSwap;
+use core::net::SocketAddr;
 use rustls::{ClientConfig, ServerConfig};
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,6 +42,20 @@ impl Options {
     pub const BATCH_COMMANDS_MAX: usize = 512;
     /// The default for `state_bytes_max`.
     pub const STATE_BYTES_MAX: usize = 2 << 30;
+
+    /// Whether an empty node would bootstrap a cluster without asking any other.
+    pub(crate) fn lists_only_this_node(&self) -> bool {
+        matches!(&*self.members, [only] if only.id == self.node_id)
+    }
+
+    /// Whether the node lists no other, but is set up to have peers on other hosts.
+    pub(crate) fn may_have_unlisted_peers(&self) -> bool {
+        let credentials = self.credentials.load();
+        let listen = self.listen_address.as_ref().and_then(|address| address.parse::<SocketAddr>().ok());
+        let is_open = listen.is_some_and(|address| !address.ip().is_loopback());
+        self.lists_only_this_node()
+            && (is_open || !credentials.secrets.is_empty() || credentials.tls.is_some())
+    }
 }
 
 /// Raft timing, in milliseconds.

@@ -4,6 +4,9 @@
 //! member list and initial commands, and all must reach each other at the listed addresses. The node with the
 //! lowest ID then generates the cluster ID and writes the first membership, which includes each node's data
 //! directory ID. An empty node that finds an existing cluster writes nothing and waits to be added.
+//!
+//! A node that lists only itself has nobody to ask, although a cluster may have grown from it before it lost its disk.
+//! The members of that cluster keep calling it, so it listens for them first.
 
 use super::addresses::{AddressProof, prefix_with_address};
 use super::member_list;
@@ -15,7 +18,7 @@ use crate::peer::connection::Limit;
 use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{BootstrapInfo, Dial, Reply, Request};
 use crate::peer::peers::Peers;
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +35,9 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a problem must last before it raises an alert. Nodes start one at a time, and some briefly do not
 /// know that they are already members.
 const ALERT_DELAY: Duration = Duration::from_secs(2);
+/// How long a lone empty node listens for calls. A member repeats a failed call within a second and a half, and its
+/// handshake can take another second.
+const LISTEN_FIRST: Duration = Duration::from_secs(3);
 
 /// Bootstraps the cluster.
 pub(crate) struct Bootstrap {
@@ -76,7 +82,10 @@ impl Bootstrap {
             biased;
             () = self.probe_while_leaderless() => {}
             () = self.recheck_members() => {}
-            () = member_list::watch(&self.local, &self.monitor, &self.peers) => {}
+            _ = join(
+                member_list::watch(&self.local, &self.monitor, &self.peers),
+                member_list::warn_if_outgrown(&self.local),
+            ) => {}
             () = stop.cancelled() => {}
         }
     }
@@ -97,6 +106,15 @@ impl Bootstrap {
     async fn wait_until_initialized(&self) {
         let me = self.local.id();
         let is_listed = self.local.options.members.iter().any(|m| m.id == me);
+        // An interrupted bootstrap leaves an ID behind, so only one that another node brings shows an existing cluster.
+        let mut own_cluster_id = self.local.directory.cluster_id();
+        if !self.monitor.is_initialized() && self.local.options.may_have_unlisted_peers() {
+            tracing::info!(
+                "this empty node starts a new cluster, unless the members of an existing one call it within {} s",
+                LISTEN_FIRST.as_secs()
+            );
+            sleep(LISTEN_FIRST).await;
+        }
         let mut obstacle_since = None;
         while !self.monitor.is_initialized() {
             if !is_listed {
@@ -112,13 +130,16 @@ impl Bootstrap {
                         self.local.alerts.clear(&AlertKey::Bootstrap);
                     }
                 }
+                // The cluster already exists, and the other alert has the instructions.
+                _ if self.local.alerts.is_raised(&AlertKey::OwnDirectory) => {
+                    self.local.alerts.clear(&AlertKey::Bootstrap)
+                }
+                // A cluster has added this node meanwhile.
+                Ok(Some(_)) if self.local.directory.cluster_id() != own_cluster_id => {}
                 Ok(Some(members)) => {
                     obstacle_since = None;
                     self.initialize(members).await;
-                }
-                // The cluster already exists, and the other alert has the instructions.
-                Err(_) if self.local.alerts.is_raised(&AlertKey::OwnDirectory) => {
-                    self.local.alerts.clear(&AlertKey::Bootstrap)
+                    own_cluster_id = self.local.directory.cluster_id();
                 }
                 Err(why) => {
                     let since = *obstacle_since.get_or_insert_with(Instant::now);

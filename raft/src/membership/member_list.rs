@@ -1,5 +1,5 @@
-//! Reports entries of `--members` that have no effect. The list forms only a new cluster, so nodes that have each
-//! run alone stay separate clusters.
+//! Reports a `--members` list that does not match the cluster. The list forms only a new cluster, so nodes that have
+//! each run alone stay separate clusters. But it forms one whenever the data directory is empty.
 
 use crate::api::{AlertKey, Member};
 use crate::local::LocalNode;
@@ -9,6 +9,25 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Warns once if the cluster has grown from this node, which still lists only itself.
+pub(super) async fn warn_if_outgrown(local: &LocalNode) {
+    while local.options.lists_only_this_node() {
+        sleep(CHECK_INTERVAL).await;
+        let mut all = local.other_nodes();
+        if all.is_empty() || local.members.is_removed() {
+            continue;
+        }
+        all.push(Member { id: local.id(), address: local.address_to_show() });
+        all.sort();
+        return tracing::warn!(
+            "--members lists no other node, but the cluster has {} members. If this node loses its data \
+             directory while no other member reaches it, it starts a second, empty cluster. Set --members {}",
+            all.len(),
+            listed(&all)
+        );
+    }
+}
 
 /// Warns once about listed nodes that were never members, and raises an alert while one runs in another cluster.
 /// The others may be about to join, as after a restore. Never returns.

@@ -12,6 +12,12 @@ pub(crate) fn authorize(local: &LocalNode, hello: &Hello, me: &NodeInfo) -> Opti
         return Some(Refusal::OtherVersion(PROTOCOL));
     }
     if hello.target != me.node_id || caller.node_id == me.node_id {
+        if hello.target_directory.is_some()
+            && me.cluster_id.is_none()
+            && local.options.may_have_unlisted_peers()
+        {
+            local.alerts.raise_expiring(AlertKey::OwnDirectory, at_address_of_member(local, hello));
+        }
         return Some(Refusal::OtherNode(me.node_id));
     }
     if let (Some(mine), Some(theirs)) = (me.cluster_id, caller.cluster_id)
@@ -150,6 +156,17 @@ fn own_directory(local: &LocalNode, peer: &str) {
             replacement(me, &local.address_to_show())
         ),
     );
+}
+
+/// A lost member may have returned under a new ID, with a list that names only itself.
+fn at_address_of_member(local: &LocalNode, hello: &Hello) -> String {
+    let (me, caller, member) = (local.id(), hello.info.node_id, hello.target);
+    format!(
+        "this empty node ({me}) starts no new cluster: node {caller} of an existing one expects its member \
+         {member} at this address. To replace that member, run `raft-namesrv members replace {member} {me}={}`. \
+         Otherwise use another peer port",
+        local.address_to_show()
+    )
 }
 
 /// The member itself may be healthy, since another process may be using its ID.

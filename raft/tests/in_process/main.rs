@@ -33,3 +33,4 @@ mod supervision;
 mod three;
 mod unauthenticated_peers;
 mod versions;
+mod wiped_founder;

@@ -63,7 +63,7 @@ impl Options {
 pub struct Timing {
     /// The leader's heartbeat interval.
     pub heartbeat_ms: u64,
-    /// The minimum election timeout.
+    /// The minimum election timeout. A follower first waits out the leader's lease, and then a random timeout.
     pub election_min_ms: u64,
     /// The maximum election timeout, which is also the length of the leader's lease.
     pub election_max_ms: u64,

@@ -408,7 +408,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Number(&mut c.node.timing.election_min_ms),
         (30, 600_000),
         "ms",
-        "minimum time without the leader before a node starts an election; at least two heartbeats",
+        "shortest random wait between the end of the leader's lease and an election; at least two heartbeats",
     ),
     Setting::number(
         Group::Peers,
@@ -416,6 +416,6 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Number(&mut c.node.timing.election_max_ms),
         (60, 600_000),
         "ms",
-        "maximum time without the leader before a node starts an election",
+        "length of the leader's lease, and the longest random wait after it; see `raft-namesrv docs deployment`",
     ),
 ];

@@ -416,6 +416,6 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Number(&mut c.node.timing.election_max_ms),
         (60, 600_000),
         "ms",
-        "length of the leader's lease, and the longest random wait after it; see `raft-namesrv docs deployment`",
+        "length of the leader's lease, and the longest random wait after it; an election starts when both are over",
     ),
 ];

@@ -14,6 +14,7 @@ set -euo pipefail
 
 prepare kubernetes "$@"
 chart=deploy/kubernetes/chart
+version=$(sed -n 's/^appVersion: "\(.*\)"$/\1/p' "$repository/$chart/Chart.yaml")
 manifests=deploy/kubernetes
 ours=--selector=app.kubernetes.io/instance=raft-namesrv
 
@@ -53,6 +54,14 @@ manifests_are_rendered() {
 }
 
 server_accepts() { kubectl apply --dry-run=server --validate=strict --warnings-as-errors --filename "$1"; }
+
+# with_tag YAML: prints the manifests and the notes.
+with_tag() {
+  echo "image: {tag: $1}" >"$work/tag.yaml"
+  helm install other "$chart" --dry-run=client --values "$work/tag.yaml"
+}
+
+has_no_warning() { "$@" >"$work/notes" && ! grep WARNING "$work/notes"; }
 
 all_values_are_valid() { helm template other "$chart" --values tests/kubernetes/all-values.yaml | server_accepts -; }
 
@@ -115,10 +124,12 @@ go_on
 
 check 'helm lint accepts the chart' helm lint --strict "$chart"
 check '  which refuses a misspelt value' prints 'replica.* not allowed' helm template "$chart" --set replica=5
-for tag in 0123456 1.10 20261229 0 no; do
-  echo "image: {tag: $tag}" >"$work/tag.yaml"
-  check "  and the tag $tag in a file without quotes" prints 'put the tag in quotes' helm template "$chart" --values "$work/tag.yaml"
-  check '    but takes it from --set' prints "raft-namesrv:$tag\$" helm template "$chart" --set "image.tag=$tag"
+for tag in 20261229=20261229 1.5=1.5 1.10=1.1 0123456=42798 "0=$version" "no=$version"; do
+  written=${tag%=*} rendered=${tag#*=}
+  check "  and takes the unquoted tag $written" prints "image: raft-namesrv:$rendered\$" with_tag "$written"
+  check '    with a warning' prints "^WARNING: .* raft-namesrv:$rendered\.\$" with_tag "$written"
+  check '    but with none in quotes' has_no_warning with_tag "'$written'"
+  check '    and unchanged from --set' prints "raft-namesrv:$written\$" helm template "$chart" --set "image.tag=$written"
 done
 check 'the API server accepts the chart with all values set' all_values_are_valid
 check '  and the plain manifests' server_accepts "$manifests/raft-namesrv.yaml"

@@ -3,7 +3,7 @@ replicas: 3
 
 image:
   repository: raft-namesrv
-  # Empty: the chart's appVersion. A tag that looks like a number, such as "1.10", needs quotes.
+  # Empty: the chart's appVersion. Quote a tag such as "1.10", which YAML would read as 1.1.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []

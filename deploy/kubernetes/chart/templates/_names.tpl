@@ -25,14 +25,9 @@ app.kubernetes.io/name: raft-namesrv-backup
 app.kubernetes.io/instance: {{ include "raft-namesrv.name" . }}-backup
 {{- end -}}
 
-{{/*
-YAML turns the unquoted tags 0123456 and 1.10 into the floats 42798 and 1.1, and their text is lost.
-An int64 comes from --set, which keeps such tags as strings.
-*/}}
+{{/* YAML reads a tag of digits as a float, which Helm would print with an exponent. --set gives an int64, which may be 0. */}}
 {{- define "raft-namesrv.image" -}}
-{{- $tag := kindIs "invalid" .Values.image.tag | ternary "" .Values.image.tag -}}
-{{- if not (has (kindOf $tag) (list "string" "int64")) -}}
-{{- fail (printf "image.tag was read as %s, which may not be what you wrote; put the tag in quotes, or use --set-string" (toJson $tag)) -}}
-{{- end -}}
-{{ .Values.image.repository }}:{{ toString $tag | default .Chart.AppVersion }}
+{{- $tag := .Values.image.tag -}}
+{{- $tag = kindIs "int64" $tag | ternary (toString $tag) $tag | default .Chart.AppVersion -}}
+{{ .Values.image.repository }}:{{ kindIs "string" $tag | ternary $tag (toJson $tag) }}
 {{- end }}

@@ -84,24 +84,6 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let (unanswered, discovered): (Vec<_>, Vec<_>) =
         discovered.into_iter().partition(|lookup| lookup.route.as_ref().is_err_and(Failure::is_unanswered));
     let lookups: Vec<&RouteLookup> = given.iter().chain(&discovered).collect();
-    if let Some(miss) = given.iter().find(|lookup| lookup.is_miss)
-        && lookups
-            .iter()
-            .all(|lookup| lookup.is_miss || lookup.route.as_ref().is_err_and(Failure::is_unanswered))
-        && args.target.format() == Format::Text
-    {
-        let denying: Vec<&str> =
-            lookups.iter().filter(|lookup| lookup.is_miss).map(|lookup| &*lookup.address).collect();
-        let others = lookups.iter().copied().chain(&unanswered).filter(|lookup| !lookup.is_miss);
-        warn_skipped(others.filter_map(|lookup| lookup.route.as_ref().err()));
-        return Err(missing::explain(
-            &args.topic,
-            &miss.address,
-            &denying,
-            discovery::step_timeout(&args.target),
-        )
-        .await);
-    }
     match args.target.format() {
         Format::Json => {
             let one =
@@ -119,7 +101,24 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     if let Some(Ok(route)) = given.first().map(|lookup| &lookup.route) {
         warn_of_differences(route, &discovered);
     }
-    check(&args.topic, &given)
+    let is_text = args.target.format() == Format::Text;
+    let is_missing =
+        |lookup: &&RouteLookup| lookup.is_miss || lookup.route.as_ref().is_err_and(Failure::is_unanswered);
+    if let Some(miss) = given.iter().find(|lookup| lookup.is_miss)
+        && lookups.iter().all(is_missing)
+        && is_text
+    {
+        let denying: Vec<&str> =
+            lookups.iter().filter(|lookup| lookup.is_miss).map(|lookup| &*lookup.address).collect();
+        let timeout = discovery::step_timeout(&args.target);
+        return Err(missing::explain(&args.topic, &miss.address, &denying, timeout).await);
+    }
+    check_answers(&args.topic, &given)?;
+    // The text has a line for each of them already.
+    if !is_text {
+        warn_skipped(given.iter().filter_map(|lookup| lookup.route.as_ref().err()));
+    }
+    check_equal(&args.topic, &given)
 }
 
 async fn fetch_extras(args: &Args) -> Extras {
@@ -300,7 +299,7 @@ fn sorted(value: &Value) -> Value {
     }
 }
 
-fn check(topic: &str, lookups: &[RouteLookup]) -> Result<(), Failure> {
+fn check_answers(topic: &str, lookups: &[RouteLookup]) -> Result<(), Failure> {
     let has_route = lookups.iter().any(|a| a.route.is_ok());
     let counts = |failure: &Failure| !has_route || !failure.is_unanswered();
     let failed: Vec<&str> =
@@ -309,7 +308,10 @@ fn check(topic: &str, lookups: &[RouteLookup]) -> Result<(), Failure> {
         let cause = lookups.iter().find_map(|a| a.route.as_ref().err()?.cause);
         return Err(Failure::refused(format!("no route for {topic} from {}", failed.join(", "))).with(cause));
     }
-    warn_skipped(lookups.iter().filter_map(|a| a.route.as_ref().err()));
+    Ok(())
+}
+
+fn check_equal(topic: &str, lookups: &[RouteLookup]) -> Result<(), Failure> {
     let mut routes = lookups.iter().filter_map(|a| a.route.as_ref().ok());
     let Some(first) = routes.next() else { return Ok(()) };
     if routes.all(|route| same_route(first, route)) {

@@ -1,6 +1,7 @@
 //! What a user types before reading the help.
 
 use super::{Broker, assert_fails, attempt, single_node, succeed};
+use crate::process::{free_address, run};
 
 #[test]
 fn forms_of_other_commands_work() {
@@ -31,18 +32,40 @@ fn forms_of_other_commands_work() {
 }
 
 #[test]
-fn missing_topic_is_reported_once_with_a_similar_name() {
+fn missing_topic_has_its_code_on_stdout_and_advice_on_stderr() {
     let dir = tempfile::tempdir().unwrap();
     let node = single_node(dir.path(), &[]);
     let _broker = Broker::master(&node, "a", "127.0.0.1:1", &["orders"]);
     for (typed, is_similar) in [("ORDERS", true), ("odrers", true), ("order", true), ("prices", false)] {
         let route = attempt(&node, &format!("route {typed}"));
-        assert_eq!((route.code, &*route.stdout, route.stderr.lines().count()), (1, "", 1), "{route:?}");
+        let line =
+            format!("{}: code 17: No topic route info in name server for the topic: {typed}\n", node.at());
+        assert_eq!((route.code, &route.stdout, route.stderr.lines().count()), (1, &line, 1), "{route:?}");
         assert!(route.stderr.contains("code 17"), "scripts look for the code: {route:?}");
         assert!(route.stderr.contains(&format!("why {typed}`")), "{route:?}");
         assert_eq!(route.stderr.contains("\"orders\""), is_similar, "{route:?}");
     }
     assert!(attempt(&node, "route order --json").json()[0]["error"].is_string());
+}
+
+#[test]
+fn route_reports_a_dead_node_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single_node(dir.path(), &[]);
+    let _broker = Broker::master(&node, "a", "127.0.0.1:1", &["orders"]);
+    let dead = free_address();
+    for (topic, code) in [("orders", 0), ("prices", 1)] {
+        let route = run(&["route", topic, "-n", &format!("{dead};{}", node.at())]);
+        let lines =
+            |bytes| String::from_utf8_lossy(bytes).lines().filter(|line| line.contains(&dead)).count();
+        assert_eq!(
+            (route.status.code(), lines(&route.stdout), lines(&route.stderr)),
+            (Some(code), 1, 0),
+            "{route:?}"
+        );
+    }
+    let json = run(&["route", "orders", "--json", "-n", &format!("{dead};{}", node.at())]);
+    assert!(String::from_utf8_lossy(&json.stderr).contains("skipped"), "{json:?}");
 }
 
 #[test]

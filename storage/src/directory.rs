@@ -34,6 +34,8 @@ pub const LOCK_FILE: &str = "lock";
 pub const TOKENS_FILE: &str = "http-tokens";
 /// Subdirectory where `restore` and `recover` stage a new cluster before renaming it into place.
 pub const STAGING_DIR: &str = "new-cluster";
+/// Where `dev`, `chaos` and `cluster.sh` write by default. They are inside the default data directory.
+const TOOL_DIRS: [&str; 3] = ["chaos", "cluster", "dev"];
 
 /// An open data directory. It stays locked until both this value and the log are dropped.
 #[derive(Debug, Clone)]
@@ -142,11 +144,17 @@ impl Directory {
                 let advice = "rerun `raft-namesrv recover --yes`, or, if it was a restore, empty the directory and restore again";
                 return Err(refused("a recover or a restore was interrupted".to_owned(), advice.to_owned()));
             }
-            let foreign = names.iter().find(|name| !is_leftover(name));
-            return match foreign {
-                None => Ok(None),
-                Some(name) => Err(refused(format!("it has {name} but no marker file"), lost_advice())),
+            let Some(name) = first_in_use(path, &names, files) else { return Ok(None) };
+            let advice = if has_node_files(&names) {
+                lost_advice()
+            } else {
+                format!(
+                    "check `--data`, which must name this node's own directory or an empty one. If this was \
+                     its directory, {}",
+                    lost_advice()
+                )
             };
+            return Err(refused(format!("it has {name} but no marker file"), advice));
         };
         let marker = Marker::decode(&bytes).map_err(|e| match e {
             MarkerError::Damaged => refused(e.to_string(), lost_advice()),
@@ -221,6 +229,20 @@ pub fn is_leftover(name: &str) -> bool {
         || is_hidden(name)
         || [LOCK_FILE, RESERVE_FILE, "lost+found"].contains(&name)
         || marker::is_marker_leftover(name)
+}
+
+/// Returns the first of a directory's entries that shows that it is not new.
+#[doc(hidden)]
+pub fn first_in_use<'a>(path: &Path, names: &'a [String], files: &dyn Files) -> Option<&'a String> {
+    // A node's own directory may have such a name too, and `path` is then its parent by mistake.
+    let is_tool_output = |name: &str| {
+        TOOL_DIRS.contains(&name) && files.list(&path.join(name)).is_ok_and(|inside| !has_node_files(&inside))
+    };
+    names.iter().find(|name| !is_leftover(name) && !is_tool_output(name))
+}
+
+fn has_node_files(names: &[String]) -> bool {
+    names.iter().any(|name| [marker::MARKER_FILE, LOG_DIR, SNAPSHOTS_DIR].contains(&name.as_str()))
 }
 
 fn create_marker(

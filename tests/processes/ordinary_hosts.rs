@@ -44,6 +44,45 @@ fn hidden_entries_are_ignored_in_the_whole_data_directory() {
     stdout_of(&["restore", backup.to_str().unwrap(), "--data", restored.to_str().unwrap()]);
 }
 
+/// Their defaults are below that of `serve` and `restore`.
+#[test]
+fn output_of_dev_chaos_and_the_cluster_script_does_not_stop_a_node() {
+    let dir = tempfile::tempdir().unwrap();
+    let [data, restored, backup] = ["data", "restored", "backup"].map(|name| dir.path().join(name));
+    let others = ["dev/node-1/marker", "chaos/20270101T000000Z-1/history.jsonl", "cluster/1/marker"];
+    for file in [&data, &restored].into_iter().flat_map(|parent| others.map(|file| parent.join(file))) {
+        fs::create_dir_all(file.parent().unwrap()).unwrap();
+        fs::write(file, "theirs").unwrap();
+    }
+    let node = Node::start(&data, &[]);
+    until_exits(0, &format!("backup {} --http {}", backup.display(), node.http()));
+    stdout_of(&["restore", backup.to_str().unwrap(), "--data", restored.to_str().unwrap()]);
+    node.stop();
+    for file in [&data, &restored].into_iter().flat_map(|parent| others.map(|file| parent.join(file))) {
+        assert_eq!(fs::read_to_string(file).unwrap(), "theirs");
+    }
+
+    fs::remove_file(data.join("marker")).unwrap();
+    let (_, stderr) = failure_of(&["serve", "--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()]);
+    assert!(stderr.contains("has log but no marker file") && stderr.contains("members replace"), "{stderr}");
+}
+
+/// Starting there would leave the node's real data unused.
+#[test]
+fn parent_of_a_data_directory_is_refused_whatever_its_name() {
+    for name in ["cluster", "dev", "node-1"] {
+        let dir = tempfile::tempdir().unwrap();
+        Node::start(&dir.path().join(name), &[]).stop();
+        for _with_and_without_marker in 0..2 {
+            let parent = dir.path().to_str().unwrap();
+            let (_, stderr) = failure_of(&["serve", "--listen", "127.0.0.1:0", "--data", parent]);
+            assert!(stderr.contains(&format!("has {name} but no marker file")), "{stderr}");
+            assert!(stderr.contains("check `--data`"), "{stderr}");
+            let _ = fs::remove_file(dir.path().join(name).join("marker"));
+        }
+    }
+}
+
 #[test]
 fn listen_name_that_does_not_resolve_is_no_usage_error() {
     // The resolver rejects an empty label by itself, so the test needs no DNS server.

@@ -13,7 +13,7 @@ use raft::NewCluster;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
-use storage::directory::{Directory, LOCK_FILE, LOG_DIR, Opened, SNAPSHOTS_DIR, STAGING_DIR, is_leftover};
+use storage::directory::{Directory, LOCK_FILE, LOG_DIR, Opened, SNAPSHOTS_DIR, STAGING_DIR, first_in_use};
 use storage::files::{Files, SystemFiles};
 use storage::log::LogOptions;
 use storage::marker::MARKER_FILE;
@@ -99,7 +99,7 @@ impl LockedDirectory {
 
 fn check_empty(path: &Path) -> Result<(), RunError> {
     let names = SystemFiles.list(path).map_err(|error| failed(path, &error))?;
-    match names.iter().find(|name| !is_leftover(name)) {
+    match first_in_use(path, &names, &SystemFiles) {
         None => Ok(()),
         Some(name) => Err(RunError::Refused(format!(
             "data directory {} is not empty (it contains {name}), so nothing was restored; move its contents away, or use a different --data",

@@ -145,6 +145,9 @@ pub(super) struct BrokerEvent {
     pub(super) at: Micros,
     pub(super) broker: Broker,
     pub(super) alive: bool,
+    /// It died without closing its connections.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) hangs: bool,
 }
 
 /// A broker with a long timeout froze after it had answered the probes of every node.

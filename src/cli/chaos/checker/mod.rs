@@ -16,6 +16,7 @@ mod revisions;
 mod tests;
 
 pub(super) use availability::failed_lookups_at_healthy_nodes;
+pub(super) use progress::{DOUBT_SECONDS, Stay, VIOLATION_SECONDS, stays};
 
 use super::history::{History, seconds};
 use finding::Finding;

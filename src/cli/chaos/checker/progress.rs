@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Several elections and client timeouts fit in this.
 const WRITE_OUTAGE_MAX: Micros = 10 * SECOND;
 /// Twice the timeout of the workload's brokers, and of probes.
-const DOUBT_SECONDS: usize = 20;
-const VIOLATION_SECONDS: usize = 30;
+pub(in crate::cli::chaos) const DOUBT_SECONDS: usize = 20;
+pub(in crate::cli::chaos) const VIOLATION_SECONDS: usize = 30;
 
 /// The times at which a correct cluster may start its timeouts again: a new term, the end of a fault, and while
 /// there is no leader or the mass eviction guard is on.
@@ -113,11 +113,29 @@ pub(super) fn writes_succeed(history: &History) -> Finding {
     finding
 }
 
-/// Checks that a dead broker leaves the routes, even if no other takes its place.
-pub(super) fn dead_brokers_leave(history: &History) -> Finding {
-    let mut finding = Finding::default();
-    let calm = Disturbances::of(history);
+/// How long a dead broker stayed in the routes.
+pub(in crate::cli::chaos) struct Stay<'a> {
+    pub(in crate::cli::chaos) death: &'a BrokerEvent,
+    /// The starts of the linearizable lookups that still showed it.
+    shown: Vec<Micros>,
+    /// Whether it left although no other broker took its place.
+    has_left_alone: bool,
+}
+
+impl Stay<'_> {
+    pub(in crate::cli::chaos) fn length(&self) -> Micros {
+        self.shown.last().map_or(0, |last| last - self.death.at)
+    }
+
+    /// The figure that [`DOUBT_SECONDS`] and [`VIOLATION_SECONDS`] bound.
+    pub(in crate::cli::chaos) fn calm_seconds(&self, history: &History) -> usize {
+        Disturbances::of(history).calm_seconds(self.shown.iter().copied())
+    }
+}
+
+pub(in crate::cli::chaos) fn stays(history: &History) -> Vec<Stay<'_>> {
     let lookups: Vec<_> = history.ops.iter().filter(|op| op.is_linearizable_read()).collect();
+    let mut stays = Vec::new();
     for death in history.brokers.iter().filter(|event| !event.alive) {
         let dead = &death.broker;
         let is_later =
@@ -139,9 +157,19 @@ pub(super) fn dead_brokers_leave(history: &History) -> Finding {
             }
             shown.push(op.start);
         }
-        finding.exercised += usize::from(has_left && !has_successor);
-        let summary = format!("the dead broker {} stayed in the routes", dead.address);
-        judge(&mut finding, &calm, &shown, &summary, format!("{:.4} s: {dead} dies", seconds(death.at)));
+        stays.push(Stay { death, shown, has_left_alone: has_left && !has_successor });
+    }
+    stays
+}
+
+/// Checks that a dead broker leaves the routes, even if no other takes its place.
+pub(super) fn dead_brokers_leave(history: &History) -> Finding {
+    let mut finding = Finding::default();
+    let calm = Disturbances::of(history);
+    for Stay { death: BrokerEvent { at, broker, .. }, shown, has_left_alone } in stays(history) {
+        finding.exercised += usize::from(has_left_alone);
+        let summary = format!("the dead broker {} stayed in the routes", broker.address);
+        judge(&mut finding, &calm, &shown, &summary, format!("{:.4} s: {broker} dies", seconds(*at)));
     }
     finding
 }

@@ -2,6 +2,7 @@
 
 mod bounds;
 mod mutations;
+mod report;
 
 use super::*;
 use crate::cli::chaos::history::*;
@@ -46,7 +47,7 @@ fn broker(address: &str, id: u64, epoch: u64) -> Broker {
 }
 
 fn event(at: u64, broker: &Broker, alive: bool) -> Record {
-    Record::Broker(BrokerEvent { at: at * MS, broker: broker.clone(), alive })
+    Record::Broker(BrokerEvent { at: at * MS, broker: broker.clone(), alive, hangs: false })
 }
 
 fn register(at: u64, connection: u64, broker: &Broker) -> Op {

@@ -1,7 +1,7 @@
 //! The impact of each kind of fault on clients.
 
-use crate::cli::chaos::checker::failed_lookups_at_healthy_nodes;
-use crate::cli::chaos::history::{BrokerEvent, History, Micros, Op};
+use crate::cli::chaos::checker::{Stay, failed_lookups_at_healthy_nodes};
+use crate::cli::chaos::history::{History, Micros};
 use std::collections::BTreeMap;
 
 /// The row for the period before the first fault.
@@ -13,12 +13,12 @@ pub(super) struct Figures {
     /// For each fault, the longest period during which no node acknowledged a write. Sorted.
     pub(super) write_outages: Vec<Micros>,
     pub(super) failed_lookups: usize,
-    /// The longest time from a broker's death to the last linearizable lookup that showed it.
+    /// The longest time from the kill of a broker to the last linearizable lookup that showed it.
     pub(super) dead_broker: Option<Micros>,
 }
 
 /// The figures by kind of fault. Recovery time is attributed to a fault until the next one starts.
-pub(super) fn by_kind(history: &History) -> BTreeMap<&str, Figures> {
+pub(super) fn by_kind<'a>(history: &'a History, stays: &[Stay<'_>]) -> BTreeMap<&'a str, Figures> {
     let fault_at = |time: Micros| history.faults.partition_point(|fault| fault.start <= time).checked_sub(1);
     let kind_of = |fault: Option<usize>| fault.map_or(NO_FAULT, |at| &history.faults[at].kind);
     let kind_at = |time: Micros| kind_of(fault_at(time));
@@ -44,23 +44,10 @@ pub(super) fn by_kind(history: &History) -> BTreeMap<&str, Figures> {
     for op in failed_lookups_at_healthy_nodes(history) {
         kinds.entry(kind_at(op.start)).or_default().failed_lookups += 1;
     }
-    for death in history.brokers.iter().filter(|event| !event.alive) {
-        let figures = kinds.entry(kind_at(death.at)).or_default();
-        figures.dead_broker = figures.dead_broker.max(Some(stay(history, death)));
+    // A hung broker waits for its timeout, whichever fault it began to hang in.
+    for stay in stays.iter().filter(|stay| !stay.death.hangs) {
+        let figures = kinds.entry(kind_at(stay.death.at)).or_default();
+        figures.dead_broker = figures.dead_broker.max(Some(stay.length()));
     }
     kinds
-}
-
-fn stay(history: &History, death: &BrokerEvent) -> Micros {
-    let dead = &death.broker;
-    let restarts =
-        |event: &&BrokerEvent| event.alive && event.at >= death.at && event.broker.address == dead.address;
-    let restart = history.brokers.iter().find(restarts).map_or(Micros::MAX, |event| event.at);
-    let shows = |op: &&Op| {
-        let group = history.route(op).and_then(|route| route.get(&dead.group));
-        group.is_some_and(|group| group.brokers.values().any(|address| *address == dead.address))
-            && op.is_linearizable_read()
-    };
-    let later = &history.ops[history.ops.partition_point(|op| op.start < death.at)..];
-    later.iter().take_while(|op| op.end < restart).filter(shows).last().map_or(0, |op| op.start - death.at)
 }

@@ -2,9 +2,10 @@
 
 mod figures;
 mod markup;
+mod stays;
 mod timeline;
 
-use super::checker::{Conclusion, Verdict};
+use super::checker::{self, Conclusion, Verdict};
 use super::history::{History, Micros, Outcome, seconds};
 use crate::cli::output;
 use markup::{escape, table};
@@ -22,6 +23,8 @@ const FAULT_COLUMNS: [&str; 6] = [
 ];
 const WHY_FAILURES_PASS: &str =
     "Failed operations are expected: clients keep asking nodes that are down, cut off or without a leader.";
+const WHY_THROUGHPUT_FALLS: &str = "In the final checks, the clients have stopped, so throughput falls. The run then waits for the nodes to \
+     converge and for a frozen broker to leave, and reads each key once more.";
 /// CSS classes and their labels.
 const LEGEND: [(&str, &str); 13] = [
     ("leader", "Raft leader"),
@@ -43,6 +46,8 @@ pub(super) struct Report<'a> {
     history: &'a History,
     verdict: &'a Verdict,
     faults: Vec<[String; 6]>,
+    /// The lines about dead brokers that stayed long.
+    stays: Vec<String>,
 }
 
 impl<'a> Report<'a> {
@@ -60,7 +65,9 @@ impl<'a> Report<'a> {
                 duration(figures.dead_broker.as_ref()),
             ]
         };
-        Self { history, verdict, faults: figures::by_kind(history).into_iter().map(row).collect() }
+        let stays = checker::stays(history);
+        let faults = figures::by_kind(history, &stays).into_iter().map(row).collect();
+        Self { history, verdict, faults, stays: stays::explain(history, &stays) }
     }
 
     fn conclusion(&self) -> &'static str {
@@ -118,6 +125,10 @@ impl<'a> Report<'a> {
     pub(super) fn print(&self, file: &Path, page: Option<&Path>) -> io::Result<()> {
         output::line("")?;
         output::table(FAULT_COLUMNS, self.faults.clone())?;
+        if !self.stays.is_empty() {
+            output::line("")?;
+            output::lines(&self.stays)?;
+        }
         output::line("")?;
         output::table(RULE_COLUMNS, self.rules())?;
         let mut lines = self.findings();
@@ -151,8 +162,10 @@ impl<'a> Report<'a> {
 <p class="narrow">Scroll sideways for the whole timeline.</p>
 <div class="wide" tabindex="0">{timeline}</div>
 <p class="legend">{legend}</p>
+<p>{final_checks}</p>
 <h2>Faults</h2>
-{faults}<h2>Rules</h2>
+{faults}<pre>{stays}</pre>
+<h2>Rules</h2>
 {rules}</html>
 "#,
             style = include_str!("style.css"),
@@ -162,6 +175,8 @@ impl<'a> Report<'a> {
             command = escape(&self.history.run.command),
             findings = escape(&self.findings().join("\n")),
             timeline = timeline::render(self.history, self.verdict),
+            final_checks = self.history.healed.map_or("", |_| WHY_THROUGHPUT_FALLS),
+            stays = escape(&self.stays.join("\n")),
             faults = table(FAULT_COLUMNS, &self.faults),
             rules = table(RULE_COLUMNS, &self.rules()),
         )

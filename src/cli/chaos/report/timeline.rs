@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 const LEFT: f64 = 110.0;
 const WIDTH: f64 = 980.0;
 const ROW_HEIGHT: f64 = 22.0;
+const CHARTS: f64 = 3.0;
 const CHART_HEIGHT: f64 = 64.0;
 const GAP: f64 = 16.0;
 const BUCKETS_MAX: u64 = 240;
@@ -33,6 +34,7 @@ pub(super) fn render(history: &History, verdict: &Verdict) -> String {
     timeline.brokers();
     timeline.elections();
     timeline.charts();
+    timeline.final_checks();
     timeline.violations(verdict);
     timeline.axis();
     let shade = |fault: &Fault| {
@@ -153,6 +155,18 @@ impl Timeline<'_> {
                 .then(|| (reply.end, format!("master {master} of {group} in epoch {epoch}")))
         });
         self.lane("broker elections", "election", elections);
+    }
+
+    /// Marks where the clients stop, across the charts. Call it after them.
+    fn final_checks(&mut self) {
+        let Some(healed) = self.history.healed else { return };
+        let (x, width) = self.span(healed, self.end);
+        let (top, height) = (self.y - CHARTS * (GAP + CHART_HEIGHT), CHARTS * (GAP + CHART_HEIGHT));
+        self.svg += &format!(
+            r#"<rect class="final" x="{x:.1}" y="{top}" width="{width:.1}" height="{height}"><title>final checks, from {:.1} s</title></rect>"#,
+            seconds(healed)
+        );
+        self.text("small end", LEFT + WIDTH, top + GAP - 4.0, "final checks: the clients have stopped");
     }
 
     fn violations(&mut self, verdict: &Verdict) {

@@ -23,6 +23,13 @@ const STEPS_PER_DEATH: u32 = 10;
 const STEPS_PER_VISITOR: u32 = 50;
 const VISITOR_DIES_AT: u32 = 4;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    Alive,
+    Killed,
+    Hung,
+}
+
 struct Process {
     state: watch::Sender<Broker>,
     /// One task per node. Aborting them closes the connections.
@@ -96,15 +103,21 @@ impl Brokers {
         format!("{}.invalid:{}", self.context.name, self.started.len() + 1)
     }
 
-    fn record(&self, broker: &Broker, alive: bool) {
+    fn record(&self, broker: &Broker, state: State) {
         let recorder = &self.context.recorder;
-        recorder.record(&Record::Broker(BrokerEvent { at: recorder.now(), broker: broker.clone(), alive }));
+        let (alive, hangs) = (state == State::Alive, state == State::Hung);
+        recorder.record(&Record::Broker(BrokerEvent {
+            at: recorder.now(),
+            broker: broker.clone(),
+            alive,
+            hangs,
+        }));
     }
 
     fn spawn(&mut self, broker: Broker) -> Process {
         self.epoch += 1;
         let broker = Broker { epoch: self.epoch, ..broker };
-        self.record(&broker, true);
+        self.record(&broker, State::Alive);
         if self.started.iter().all(|known| known.address != broker.address) {
             self.started.push(broker.clone());
         }
@@ -156,10 +169,11 @@ impl Brokers {
         } else if let Some(mut visitor) =
             self.visitor.take_if(|_| step % STEPS_PER_VISITOR == VISITOR_DIES_AT)
         {
-            self.record(&visitor.state.borrow(), false);
             if number.is_multiple_of(2) {
+                self.record(&visitor.state.borrow(), State::Killed);
                 visitor.connections.shutdown().await;
             } else {
+                self.record(&visitor.state.borrow(), State::Hung);
                 visitor.hang.cancel();
                 self.hung = Some(visitor);
             }
@@ -170,7 +184,7 @@ impl Brokers {
         let state = &self.groups[group][id].state;
         let mut broker = state.borrow().clone();
         change(&mut broker);
-        self.record(&broker, true);
+        self.record(&broker, State::Alive);
         state.send_replace(broker);
     }
 
@@ -189,7 +203,7 @@ impl Brokers {
     async fn restart(&mut self, group: usize, stop: &CancellationToken) {
         let id = self.random.random_range(0..2);
         let mut broker = self.groups[group][id].state.borrow().clone();
-        self.record(&broker, false);
+        self.record(&broker, State::Killed);
         self.groups[group][id].connections.shutdown().await;
         // An immediate restart races with the disconnect of the old process.
         let is_immediate = self.random.random_ratio(1, 4);

@@ -1,5 +1,6 @@
 // Nodes that lag or die. These tests break the cluster, so they run last.
 
+import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
@@ -40,6 +41,8 @@ test('without a majority the page says so, and without its node it keeps what it
   await nodes('kill', '1');
   await page.getByRole('alert').getByText('out of date').waitFor();
   await row(/^2 unreachable/);
+  const links = await page.getByRole('alert').getByRole('link').evaluateAll((all) => all.map((link) => `${link.text} ${link.href}`));
+  assert.deepEqual(links, [2, 3].map((id) => `node ${id} http://127.0.0.1:${Number(BASE_PORT) + 199 + id}/#nodes`));
   await inspect('no-answer');
 });
 

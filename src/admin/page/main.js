@@ -5,6 +5,7 @@ import { jsonApi } from './api.js';
 import { badge, notice, update } from './dom.js';
 import { time } from './format.js';
 import { hasLegend, learnLegend } from './marks.js';
+import { otherPages } from './other-pages.js';
 import { FIRST_PAGE, currentPlace, href, toggled } from './place.js';
 import { sample } from './traffic.js';
 import { verdict } from './verdict.js';
@@ -22,6 +23,8 @@ const theme = /** @type {HTMLSelectElement} */ (part('theme'));
 /** @type {ReturnType<typeof setTimeout> | undefined} */
 let timer;
 let loading = new AbortController();
+/** @type {{ cluster: Cluster, nodeId: number } | undefined} */
+let lastAnswer;
 
 /** @type {() => Place} */
 function place() {
@@ -73,6 +76,7 @@ async function refresh({ announce = false } = {}) {
     const shown = Promise.resolve(hasLegend() || context.marked).then(() => views[context.view].show(context));
     const [cluster, fleet, status, content] = await Promise.all([context.cluster, context.marked, api('status'), shown]);
     if (signal.aborted) return;
+    lastAnswer = { cluster, nodeId: status.nodeId };
     update(part('health'), verdict(cluster, fleet));
     update(part('view'), content);
     showSource(status);
@@ -83,7 +87,8 @@ async function refresh({ announce = false } = {}) {
     if (signal.aborted) return;
     update(part('health'), badge('bad', 'Unknown'));
     const reason = error instanceof Error ? error.message : String(error);
-    update(part('problem'), notice('bad', `This data is out of date. Try another node: ${reason}.`));
+    const links = lastAnswer && otherPages(lastAnswer.cluster, lastAnswer.nodeId);
+    update(part('problem'), notice('bad', `This data is out of date: ${reason}.`, links || ' Try another node.'));
     part('view').classList.add('outdated');
   }
   if (live.checked && !document.hidden) timer = setTimeout(refresh, REFRESH_MS);

@@ -15,7 +15,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// Path, type and content.
-const FILES: [(&str, &str, &str); 27] = [
+const FILES: [(&str, &str, &str); 28] = [
     ("/", "text/html; charset=utf-8", include_str!("index.html")),
     ("/page/style.css", "text/css; charset=utf-8", include_str!("style.css")),
     ("/page/main.js", SCRIPT, include_str!("main.js")),
@@ -33,6 +33,7 @@ const FILES: [(&str, &str, &str); 27] = [
     ("/page/marks.js", SCRIPT, include_str!("marks.js")),
     ("/page/nodes.js", SCRIPT, include_str!("nodes.js")),
     ("/page/order.js", SCRIPT, include_str!("order.js")),
+    ("/page/other-pages.js", SCRIPT, include_str!("other-pages.js")),
     ("/page/paging.js", SCRIPT, include_str!("paging.js")),
     ("/page/place.js", SCRIPT, include_str!("place.js")),
     ("/page/route.js", SCRIPT, include_str!("route.js")),

@@ -30,8 +30,8 @@ dist: ## the release tarball and its checksum, in target/dist
 deb: ## the Debian package, in target/debian (needs cargo-deb)
 	@scripts/dist.sh --deb
 
-.PHONY: verify fmt-check shellcheck lint-scripts lint doc test
-verify: fmt-check lint-scripts lint doc test ## everything that must be green; changes nothing
+.PHONY: verify fmt-check shellcheck lint-scripts lint doc test tidy
+verify: fmt-check lint-scripts lint doc test tidy ## everything that must be green; changes nothing
 
 fmt-check:
 	$(CARGO) fmt --all -- --check
@@ -51,6 +51,9 @@ doc: ## the API pages, with no broken link
 
 test: ## all tests that need nothing but cargo
 	$(CARGO) test --workspace --locked
+
+tidy: ## the checks that need a git checkout: leftovers, scripts and links
+	$(CARGO) test --workspace --locked --test tidy -- --ignored
 
 .PHONY: supply-chain
 supply-chain: ## cargo deny, advisories too, and a software bill of materials

@@ -1,5 +1,4 @@
-//! Repository conventions as tests. Each test reads the tracked files, and untracked ones that are not
-//! ignored, and fails with a list of all violations.
+//! The project's conventions as tests. Each fails with a list of all violations.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod attributes;
@@ -8,14 +7,14 @@ mod frozen_types;
 mod module_graph;
 mod modules;
 mod outline;
+mod repository;
 mod shape;
 
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::path::Path;
 
 use outline::Outline;
 
-/// One tracked text file.
+/// One text file.
 struct Source {
     /// Relative to the repository root, separated by `/`.
     path: String,
@@ -26,28 +25,20 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Returns all text files in the repository, except lock files.
-fn sources() -> Vec<Source> {
-    let listing = Command::new("git")
-        .args(["ls-files", "--cached", "--others", "--exclude-standard"])
-        .current_dir(root())
-        .output()
-        .expect("failed to run git");
-    assert!(listing.status.success(), "git ls-files failed: {}", String::from_utf8_lossy(&listing.stderr));
-    let listing = String::from_utf8(listing.stdout).unwrap();
-    listing
-        .lines()
-        .filter(|path| !path.ends_with("Cargo.lock") && !path.ends_with("go.sum"))
-        // Skip binary files, and deleted files that are still in the index.
-        .filter_map(|path| {
-            Some(Source { path: path.into(), text: std::fs::read_to_string(root().join(path)).ok()? })
-        })
-        .collect()
-}
-
+/// Returns the Rust files of the three crates.
 fn rust_sources() -> Vec<Source> {
-    let mut all = sources();
-    all.retain(|source| source.path.ends_with(".rs"));
+    let mut directories = Vec::from(["src", "raft/src", "storage/src"].map(str::to_owned));
+    let mut all = Vec::new();
+    while let Some(directory) = directories.pop() {
+        for entry in std::fs::read_dir(root().join(&directory)).unwrap().map(Result::unwrap) {
+            let path = format!("{directory}/{}", entry.file_name().display());
+            if entry.file_type().unwrap().is_dir() {
+                directories.push(path);
+            } else if path.ends_with(".rs") && entry.file_type().unwrap().is_file() {
+                all.push(Source { path, text: std::fs::read_to_string(entry.path()).unwrap() });
+            }
+        }
+    }
     assert!(all.len() > 10, "only {} Rust files found: the listing is wrong", all.len());
     all
 }
@@ -142,95 +133,4 @@ fn selects_are_biased() {
         }
     }
     assert_none("`select!` calls without `biased;`", &offenders);
-}
-
-/// Rejects markers of unfinished work, and paths and hosts that are specific to one development machine.
-#[test]
-fn no_leftovers_and_no_machine_paths() {
-    // Split up so that this file does not match.
-    let words = [concat!("TO", "DO"), concat!("FIX", "ME"), concat!("XX", "X"), concat!("HA", "CK")];
-    let texts = [
-        concat!("/wo", "rk/"),
-        concat!("/ho", "me/"),
-        concat!("/ro", "ot/"),
-        concat!("../sh", "ared"),
-        concat!("deb.deb", "ian.org"),
-        concat!("repo1.maven", ".org"),
-        concat!("proxy.go", "lang.org"),
-        concat!("static.crates", ".io"),
-        concat!("index.crates", ".io"),
-        concat!("artif", "actory"),
-    ];
-    let mut offenders = Vec::new();
-    for source in sources() {
-        for (number, line) in source.text.lines().enumerate() {
-            let unfinished = line
-                .split(|c: char| !c.is_ascii_alphanumeric() && c != '_')
-                .find(|word| words.contains(word));
-            let foreign = texts.iter().find(|text| line.contains(**text)).copied();
-            if let Some(found) = unfinished.or(foreign) {
-                offenders.push(format!("{}:{}: {found}", source.path, number + 1));
-            }
-        }
-    }
-    assert_none("lines with a leftover marker or a machine-specific path or host", &offenders);
-}
-
-/// Executable scripts use strict mode and support `--help`. The other files in `scripts/` are sourced.
-#[test]
-fn scripts_use_strict_mode_and_have_help() {
-    let mut offenders = Vec::new();
-    for source in
-        sources().iter().filter(|source| source.path.starts_with("scripts/") && source.path.ends_with(".sh"))
-    {
-        let path = root().join(&source.path);
-        if !is_executable(&path) {
-            continue;
-        }
-        if !source.text.starts_with("#!/usr/bin/env bash\n") || !source.text.contains("\nset -euo pipefail\n")
-        {
-            offenders.push(format!("{}: missing '#!/usr/bin/env bash' or 'set -euo pipefail'", source.path));
-        }
-        // A script that does not recognize the flag might ignore it and run for real.
-        if !source.text.contains("--help") {
-            offenders.push(format!("{}: no --help", source.path));
-            continue;
-        }
-        let output = Command::new(&path)
-            .arg("--help")
-            .stdin(Stdio::null())
-            .output()
-            .expect("failed to run the script");
-        if !output.status.success() || output.stdout.trim_ascii().is_empty() {
-            offenders.push(format!(
-                "{}: --help finished with {} and printed {} bytes",
-                source.path,
-                output.status,
-                output.stdout.len()
-            ));
-        }
-    }
-    assert_none("problems in scripts", &offenders);
-}
-
-fn is_executable(path: &Path) -> bool {
-    use std::os::unix::fs::PermissionsExt;
-    std::fs::metadata(path).is_ok_and(|metadata| metadata.permissions().mode() & 0o111 != 0)
-}
-
-#[test]
-fn markdown_links_resolve() {
-    let mut offenders = Vec::new();
-    for source in sources().iter().filter(|source| source.path.ends_with(".md")) {
-        let folder: PathBuf = root().join(&source.path).parent().unwrap().into();
-        for (number, line) in source.text.lines().enumerate() {
-            for link in line.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
-                let file = link.split('#').next().unwrap();
-                if !file.is_empty() && !file.contains("://") && !folder.join(file).exists() {
-                    offenders.push(format!("{}:{}: {link}", source.path, number + 1));
-                }
-            }
-        }
-    }
-    assert_none("broken links", &offenders);
 }

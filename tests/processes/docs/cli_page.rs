@@ -1,7 +1,7 @@
 //! Generates `docs/cli.md` from the program's help, and checks the commands that other pages mention.
 
 use super::examples::parse;
-use super::{files, read, root};
+use super::{pages_in, read, root};
 use crate::process::{program, stdout_of};
 use std::collections::HashMap;
 
@@ -211,7 +211,7 @@ fn mentioned_commands_and_options_exist() {
     assert_eq!(unknown_word("members promote 4 --wait --addr a", cache), None);
     assert_eq!(unknown_word("members demote 4", cache), Some("demote"));
     assert_eq!(unknown_word("status --force", cache), Some("--force"));
-    for page in [vec!["README.md".to_owned()], files("docs", ".md"), files("deploy", ".md")].concat() {
+    for page in [vec!["README.md".to_owned()], pages_in("docs"), pages_in("deploy")].concat() {
         let text = read(&page);
         let examples = parse(&text);
         let spans = text.split("`raft-namesrv ").skip(1).filter_map(|rest| Some(rest.split_once('`')?.0));

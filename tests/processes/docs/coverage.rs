@@ -1,7 +1,7 @@
 //! Every example in the README and the runbooks is tested.
 
 use super::examples::{EXCEPTIONS, parse, runnable};
-use super::{files, read};
+use super::{files, pages_in, read};
 
 /// The calls that fail unless a test runs every example in a page or section, each with the directory that
 /// its first argument is relative to.
@@ -14,7 +14,7 @@ const RUNNERS: [(&str, &str); 4] = [
 
 /// Translations are left out, because they have the commands of their originals.
 fn pages() -> Vec<String> {
-    let mut pages = files("docs/runbooks", ".md");
+    let mut pages = pages_in("docs/runbooks");
     pages.retain(|page| !page.ends_with(".zh-CN.md"));
     pages.extend(["README.md", "docs/deployment.md", "docs/troubleshoot.md"].map(str::to_owned));
     pages

@@ -1,6 +1,6 @@
 //! Every page that a message refers to can be read with only the binary.
 
-use super::{files, read};
+use super::{files, pages_in, read};
 use crate::process::{Node, failure_of, get, stdout_of};
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ fn pages_in_messages() -> BTreeSet<String> {
 fn binary_prints_all_runbooks_and_pages_named_in_messages() {
     let mut pages = pages_in_messages();
     assert!(pages.contains("docs/runbooks/data-directory.md"), "{pages:?}");
-    pages.extend(files("docs/runbooks", ".md"));
+    pages.extend(pages_in("docs/runbooks"));
     for page in pages {
         assert_eq!(stdout_of(&["docs", &page]), read(&page), "{page}");
     }
@@ -37,7 +37,7 @@ fn binary_prints_all_runbooks_and_pages_named_in_messages() {
 
 #[test]
 fn binary_prints_every_page_that_a_main_page_or_runbook_links_to() {
-    let mut pages = files("docs/runbooks", ".md");
+    let mut pages = pages_in("docs/runbooks");
     pages.push("./README.md".to_owned());
     pages
         .extend(["deployment", "operate", "troubleshoot", "embedding"].map(|name| format!("docs/{name}.md")));

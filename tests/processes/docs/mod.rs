@@ -11,6 +11,7 @@ mod runbooks;
 mod transcript;
 mod translations;
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 fn root() -> &'static Path {
@@ -35,6 +36,26 @@ fn files(directory: &str, suffix: &str) -> Vec<String> {
     }
     found.sort();
     found
+}
+
+/// The paths of the manual's pages under a directory. They are found through links from the README, so that a
+/// user's own notes do not count.
+fn pages_in(directory: &str) -> Vec<String> {
+    let top = root().canonicalize().unwrap();
+    let (mut found, mut next) = (BTreeSet::new(), vec![top.join("README.md")]);
+    while let Some(page) = next.pop() {
+        if found.insert(page.clone()) {
+            let text = std::fs::read_to_string(&page).unwrap();
+            let targets = text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next());
+            let links = targets.filter(|link| link.ends_with(".md"));
+            next.extend(links.filter_map(|link| page.with_file_name(link).canonicalize().ok()));
+        }
+    }
+    let relative = found.iter().filter_map(|page| page.strip_prefix(&top).ok());
+    let pages: Vec<_> =
+        relative.filter(|page| page.starts_with(directory)).map(|page| page.display().to_string()).collect();
+    assert!(!pages.is_empty(), "no page in {directory}");
+    pages
 }
 
 /// The first two cells of each table row whose first cell is a single code span, without its backticks.

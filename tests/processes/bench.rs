@@ -35,6 +35,19 @@ fn each_workload_counts_its_requests_and_cleans_up() {
 }
 
 #[test]
+fn only_a_debug_build_warns_about_its_figures() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path(), &[]);
+    let output = run(&["bench", "lookups", "--seconds", "1", "--topics", "20", "--json", "-n", &node.at()]);
+    assert_eq!(
+        String::from_utf8_lossy(&output.stderr).contains("--release"),
+        cfg!(debug_assertions),
+        "{output:?}"
+    );
+    assert!(serde_json::from_slice::<Value>(&output.stdout).is_ok(), "{output:?}");
+}
+
+#[test]
 fn failed_requests_fail_the_benchmark() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);

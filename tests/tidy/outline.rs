@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use syn::buffer::{Cursor, TokenBuffer};
-use syn::visit_mut::{self, VisitMut};
+use syn::visit::{self, Visit};
 use syn::{Attribute, Item, Meta, UseTree};
 
 use crate::attributes::{Exposure, is_test_only};
@@ -44,8 +44,8 @@ pub(crate) struct Outline {
 
 impl Outline {
     pub(crate) fn parse(file: &str, text: &str) -> Self {
-        let mut syntax = syn::parse_file(text).unwrap_or_else(|error| panic!("cannot parse {file}: {error}"));
-        Collector::collect(&mut syntax.items, Flags::default())
+        let syntax = syn::parse_file(text).unwrap_or_else(|error| panic!("cannot parse {file}: {error}"));
+        Collector::collect(&syntax.items, Flags::default())
     }
 
     /// Returns every path that the module or one of its inline submodules imports or uses.
@@ -63,20 +63,19 @@ struct Flags {
     doc_hidden: bool,
 }
 
-/// Builds an [`Outline`]. It modifies nothing, but implements `VisitMut` because our proc macros already
-/// enable that feature of `syn`. Enabling `visit` would compile a second copy.
+/// Builds an [`Outline`].
 struct Collector {
     outline: Outline,
     flags: Flags,
 }
 
 impl Collector {
-    fn collect(items: &mut [Item], flags: Flags) -> Outline {
+    fn collect(items: &[Item], flags: Flags) -> Outline {
         let mut collector = Self { outline: Outline::default(), flags };
         for item in items {
             collector.outline.defined.extend(item_name(item));
             collector.outline.types.extend(item_name(item).zip(Shape::of(item)));
-            collector.visit_item_mut(item);
+            collector.visit_item(item);
         }
         collector.outline
     }
@@ -134,30 +133,30 @@ impl Collector {
 /// ends.
 macro_rules! restore_flags_after {
     ($($method:ident($node:ty)),* $(,)?) => {$(
-        fn $method(&mut self, node: &mut $node) {
+        fn $method(&mut self, node: &$node) {
             let outer = self.flags;
-            visit_mut::$method(self, node);
+            visit::$method(self, node);
             self.flags = outer;
         }
     )*};
 }
 
-impl VisitMut for Collector {
+impl Visit<'_> for Collector {
     restore_flags_after! {
-        visit_item_mut(Item),
-        visit_impl_item_mut(syn::ImplItem),
-        visit_trait_item_mut(syn::TraitItem),
-        visit_field_mut(syn::Field),
-        visit_variant_mut(syn::Variant),
-        visit_fn_arg_mut(syn::FnArg),
-        visit_stmt_mut(syn::Stmt),
-        visit_expr_mut(syn::Expr),
-        visit_arm_mut(syn::Arm),
-        visit_field_value_mut(syn::FieldValue),
-        visit_field_pat_mut(syn::FieldPat),
+        visit_item(Item),
+        visit_impl_item(syn::ImplItem),
+        visit_trait_item(syn::TraitItem),
+        visit_field(syn::Field),
+        visit_variant(syn::Variant),
+        visit_fn_arg(syn::FnArg),
+        visit_stmt(syn::Stmt),
+        visit_expr(syn::Expr),
+        visit_arm(syn::Arm),
+        visit_field_value(syn::FieldValue),
+        visit_field_pat(syn::FieldPat),
     }
 
-    fn visit_attribute_mut(&mut self, attribute: &mut Attribute) {
+    fn visit_attribute(&mut self, attribute: &Attribute) {
         let Meta::List(list) = &attribute.meta else { return };
         if list.path.is_ident("cfg") {
             self.flags.test_only |= list.parse_args().is_ok_and(|predicate| is_test_only(&predicate));
@@ -168,29 +167,29 @@ impl VisitMut for Collector {
         }
     }
 
-    fn visit_item_mod_mut(&mut self, module: &mut syn::ItemMod) {
-        self.visit_attributes_mut(&mut module.attrs);
+    fn visit_item_mod(&mut self, module: &syn::ItemMod) {
+        module.attrs.iter().for_each(|attribute| self.visit_attribute(attribute));
         if !self.flags.test_only {
-            let inline = module.content.as_mut().map(|(_, items)| Self::collect(items, self.flags));
+            let inline = module.content.as_ref().map(|(_, items)| Self::collect(items, self.flags));
             let exposure = Exposure::of(&module.vis, &module.attrs);
             self.outline.submodules.push(Submodule { name: module.ident.to_string(), inline, exposure });
         }
     }
 
-    fn visit_item_use_mut(&mut self, item: &mut syn::ItemUse) {
-        self.visit_attributes_mut(&mut item.attrs);
+    fn visit_item_use(&mut self, item: &syn::ItemUse) {
+        item.attrs.iter().for_each(|attribute| self.visit_attribute(attribute));
         if !self.flags.test_only {
             self.add_imports(Path::new(), &item.tree, Exposure::of(&item.vis, &item.attrs));
         }
     }
 
-    fn visit_path_mut(&mut self, path: &mut syn::Path) {
+    fn visit_path(&mut self, path: &syn::Path) {
         self.add_path(path.segments.iter().map(|segment| segment.ident.to_string()).collect());
-        visit_mut::visit_path_mut(self, path);
+        visit::visit_path(self, path);
     }
 
-    fn visit_macro_mut(&mut self, call: &mut syn::Macro) {
-        self.visit_path_mut(&mut call.path);
+    fn visit_macro(&mut self, call: &syn::Macro) {
+        self.visit_path(&call.path);
         self.scan_tokens(TokenBuffer::new2(call.tokens.clone()).begin());
     }
 }

@@ -5,7 +5,7 @@ mod frames;
 mod load;
 mod report;
 
-use super::{Failure, target::Target};
+use super::{Failure, output, target::Target};
 use frames::{Frame, TopicTable};
 use indicatif::ProgressBar;
 use load::{Schedule, Sender, Tally};
@@ -136,6 +136,11 @@ struct Load {
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     args.check().map_err(Failure::arguments)?;
     Usage::of(&args.pid)?;
+    if cfg!(debug_assertions) {
+        output::warning(
+            "warning: this is a debug build, so the figures will be far too low. Build the nodes and this command with `cargo build --release`",
+        );
+    }
     // Use a single thread: cross-thread wakeups would take CPU away from a local nameserver.
     let bench = on_thread(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

@@ -9,6 +9,7 @@ mod modules;
 mod outline;
 mod repository;
 mod shape;
+mod versions;
 
 use std::path::Path;
 

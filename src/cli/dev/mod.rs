@@ -54,13 +54,24 @@ struct NodeProcess {
     http_address: String,
     command_line: String,
     child: Child,
-    pid_file: PathBuf,
+    pid_file: Option<PidFile>,
 }
 
-impl Drop for NodeProcess {
-    /// Removes the pid file, because the pid may later be reused by another process.
+/// Tells scripts which process to signal. It is removed when dropped, because another process may get the pid.
+struct PidFile(PathBuf);
+
+impl PidFile {
+    fn write(path: PathBuf, pid: u32) -> Self {
+        if let Err(error) = std::fs::write(&path, format!("{pid}\n")) {
+            output::warning(&format!("cannot write {}: {error}", path.display()));
+        }
+        Self(path)
+    }
+}
+
+impl Drop for PidFile {
     fn drop(&mut self) {
-        drop(std::fs::remove_file(&self.pid_file));
+        drop(std::fs::remove_file(&self.0));
     }
 }
 
@@ -98,6 +109,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
             result = fixture::serve(&program, args, &mut nodes) => result,
         }
     } else {
+        let _pid_file = PidFile::write(args.data.join("dev.pid"), std::process::id());
         print_instructions(&program, &nodes, &args.data)?;
         watch(&program, args, &mut nodes, restart, stop).await
     };
@@ -189,15 +201,13 @@ fn start(program: &Path, args: &Args, id: u16, members: &str) -> Result<NodeProc
         command.env(LOG_VARIABLE, "warn");
     }
     let child = command.args(&flags).stdout(Stdio::piped()).spawn().map_err(failed)?;
-    Ok(NodeProcess { id, address, http_address, command_line, child, pid_file: PathBuf::new() })
+    Ok(NodeProcess { id, address, http_address, command_line, child, pid_file: None })
 }
 
 /// Writes `node-N.pid`, for the commands that `chaos` runs to control the node.
 fn write_pid_file(node: &mut NodeProcess, data: &Path) {
-    node.pid_file = data.join(format!("node-{}.pid", node.id));
-    if let Some(Err(error)) = node.child.id().map(|pid| std::fs::write(&node.pid_file, format!("{pid}\n"))) {
-        output::warning(&format!("cannot write {}: {error}", node.pid_file.display()));
-    }
+    node.pid_file =
+        node.child.id().map(|pid| PidFile::write(data.join(format!("node-{}.pid", node.id)), pid));
 }
 
 /// Prints the nodes and example commands. The commands use this program's path, so they work anywhere.
@@ -211,7 +221,8 @@ fn print_instructions(program: &Path, nodes: &[NodeProcess], data: &Path) -> Res
     let program = shell_word(&program.to_string_lossy());
     let directory = std::path::absolute(data).unwrap_or_else(|_| data.to_owned());
     let kill = format!("kill -9 $(cat {}/node-$CHAOS_NODE.pid)", shell_word(&directory.to_string_lossy()));
-    let page = nodes.first().map_or("", |node| &node.http_address);
+    // The first node usually leads, and its page would go dark when the user kills the leader.
+    let page = nodes.last().map_or("", |node| &node.http_address);
     let kill = shell_word(&kill);
     let restart = format!("kill -USR1 {}", std::process::id());
     output::text(&format!(

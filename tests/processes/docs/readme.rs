@@ -1,7 +1,7 @@
 //! The examples in the README, `docs/chaos.md` and `docs/deployment.md`.
 
-use super::root;
-use super::transcript::{Host, Job, Transcript};
+use super::transcript::{Host, Transcript};
+use super::{read, root};
 use crate::chaos::assert_no_violation;
 use crate::operator::until_prints;
 use crate::process::{PATIENCE, follow, until};
@@ -33,30 +33,37 @@ impl Drop for Cleanup {
 fn tour_starts_kills_and_queries_nodes() {
     let (dir, (port, _lock)) = (tempfile::tempdir().unwrap(), reserve_base_port());
     let mut page = Transcript::section("README.md", "Quick start", dir.path());
-    page.replace("cargo run --release -- dev", &format!("raft-namesrv dev --port {port}"));
+    page.replace("cargo run -- dev", &format!("raft-namesrv dev --port {port}"));
     let mut dev = page.spawn("cargo run");
     let lines = follow(dev.0.stdout.take().unwrap());
-    let restart = format!("kill -USR1 {}", dev.0.id());
-    while !lines.recv_timeout(PATIENCE).unwrap().contains(&format!("`{restart}`")) {}
+    let printed = || lines.recv_timeout(PATIENCE).unwrap();
+    let opened = std::iter::repeat_with(printed).find(|line| line.starts_with("Web page: ")).unwrap();
+    assert!(
+        opened.ends_with(&format!(":{}/", port + 202))
+            && read("README.md").contains("<http://127.0.0.1:10078/>")
+    );
 
     let mut page = Transcript::section("README.md", "Kill the leader", dir.path());
     for node in 0..3 {
         page.replace(&format!(":{}", 9876 + node), &format!(":{}", port + node));
     }
-    page.replace("kill -USR1 4711", &restart);
     page.run_export("NAMESRV_ADDR");
     let mut play = page.spawn("raft-namesrv play");
     page.replace("$!", &play.0.id().to_string());
+    page.run("until raft-namesrv route", "");
+    page.run("raft-namesrv transfer", "node 1 is the leader");
     page.run("raft-namesrv status", "healthy; the failure of one voter is tolerated");
 
-    page.run_export("LEADER");
     page.run("kill -9", "");
+    page.run("raft-namesrv kv put", "");
     page.run_until("raft-namesrv status", 5, "not healthy; writes stop if a voter fails");
-    page.run("kill -USR1", "");
 
-    page.run("raft-namesrv route", "the same as");
+    page.run("raft-namesrv route", "cannot connect to");
     page.run("raft-namesrv route", "play-broker-1");
-    until_prints(0, &format!("status --addr 127.0.0.1:{port}"), "the failure of one voter is tolerated");
+
+    page.run("kill -USR1", "");
+    page.run("raft-namesrv status", "the failure of one voter is tolerated");
+    page.run("raft-namesrv kv get", "yes");
     page.run("kill", "");
     until("play exits", || play.0.try_wait().unwrap().is_some());
 }
@@ -67,18 +74,18 @@ fn cluster_script_kills_pauses_and_queries_nodes() {
     let mut page = Transcript::section("docs/chaos.md", "Inject faults by hand", dir.path());
     std::os::unix::fs::symlink(root().join("scripts"), dir.path().join("scripts")).unwrap();
     page.export(&format!("BASE_PORT={port} DIR=$PWD/cluster HOST=127.0.0.1 NODES=3 NODE_ARGS="));
-    page.replace("orders", "play-topic-0");
     let _cleanup = Cleanup(page.shell("scripts/cluster.sh stop"));
 
     page.run("scripts/cluster.sh start", "");
-    let play = r#"exec raft-namesrv play --addr "$(scripts/cluster.sh addresses)" >/dev/null 2>&1"#;
-    let play = Job(page.shell(play).spawn().unwrap());
+    let mut play = page.spawn("raft-namesrv play");
+    page.replace("$!", &play.0.id().to_string());
     page.run("scripts/cluster.sh kill", "with SIGKILL");
     page.run("scripts/cluster.sh start", "started node");
     page.run("scripts/cluster.sh pause", "paused node");
     page.run("scripts/cluster.sh resume", "resumed node");
     page.run("scripts/query.sh", "the same as");
-    drop(play);
+    page.run("kill", "");
+    until("play exits", || play.0.try_wait().unwrap().is_some());
     page.run("scripts/cluster.sh stop", "");
 }
 
@@ -86,8 +93,9 @@ fn cluster_script_kills_pauses_and_queries_nodes() {
 fn chaos_finds_no_violation() {
     let dir = tempfile::tempdir().unwrap();
     let mut page = Transcript::section("README.md", "Run chaos", dir.path());
-    let command = page.next("raft-namesrv chaos").command.replace("--seconds 60", "--seconds 3 --seed 1");
-    assert_no_violation(&page.shell(&command).output().unwrap());
+    // Without a length, the run has every kind of fault.
+    assert_eq!(page.next("raft-namesrv chaos").command, "raft-namesrv chaos");
+    assert_no_violation(&page.shell("raft-namesrv chaos --seconds 3 --seed 1").output().unwrap());
 }
 
 #[test]

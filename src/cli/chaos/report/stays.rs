@@ -34,7 +34,7 @@ fn describe(history: &History, stay: &Stay<'_>) -> [String; 4] {
         ),
         format!("    {cause}"),
         format!(
-            "    Each new leader or lost node restarts that timeout. Meanwhile: {}.",
+            "    Each new leader or lost node can restart that timeout. Meanwhile: {}.",
             delays(history, from, to)
         ),
         format!(

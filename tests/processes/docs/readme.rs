@@ -50,6 +50,8 @@ fn tour_starts_kills_and_queries_nodes() {
     page.run_export("NAMESRV_ADDR");
     let mut play = page.spawn("raft-namesrv play");
     page.replace("$!", &play.0.id().to_string());
+    // The test repeats the command itself, and gives up in time.
+    page.replace("sleep 1", "exit 1");
     page.run("until raft-namesrv route", "");
     page.run("raft-namesrv transfer", "node 1 is the leader");
     page.run("raft-namesrv status", "healthy; the failure of one voter is tolerated");

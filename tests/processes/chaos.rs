@@ -1,11 +1,13 @@
 //! Tests of `chaos`. A busy machine may make a run inconclusive, but must never cause a violation.
 
 use crate::dev::processes_with;
-use crate::process::{Node, PATIENCE, exit_status, failure_of, follow, program, run, status, until};
+use crate::process::{
+    Node, PATIENCE, command_for, exit_status, failure_of, follow, program, run, status, until,
+};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::path::Path;
-use std::process::{Child, Output, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 use std::sync::mpsc::Receiver;
 
 const VIOLATION: i32 = 6;
@@ -53,7 +55,10 @@ impl Run {
     }
 
     fn start_with(faults: &str, out: &Path, more: &[&str]) -> Self {
-        let mut command = program();
+        Self::spawn(program(), faults, out, more)
+    }
+
+    fn spawn(mut command: Command, faults: &str, out: &Path, more: &[&str]) -> Self {
         command.args(["chaos", "--seconds", "600", "--seed", "1", "--faults", faults, "--out"]).arg(out);
         command.args(more);
         let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
@@ -139,6 +144,22 @@ fn silently_killed_leader_returns_as_a_new_process() {
     let id = chaos.await_line("silently: node ").split(' ').rev().nth(1).unwrap().to_owned();
     let log = || std::fs::read_to_string(dir.path().join(format!("node-{id}.log"))).unwrap();
     until("it has started again", || log().matches("Name Server boot success").count() >= 2);
+    chaos.finish();
+}
+
+/// `cargo test` replaces the binary of `cargo run`.
+#[test]
+fn nodes_restart_after_the_binary_was_replaced() {
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let [binary, next, out] = ["raft-namesrv", "next", "out"].map(|name| dir.path().join(name));
+    std::fs::hard_link(env!("CARGO_BIN_EXE_raft-namesrv"), &binary).unwrap();
+    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_raft-namesrv"), &next).unwrap();
+    let mut chaos = Run::spawn(command_for(binary.to_str().unwrap()), "kill-random", &out, &[]);
+    chaos.await_line("Running for");
+    std::fs::rename(next, binary).unwrap();
+    for _ in 0..2 {
+        chaos.await_line("kill-random: node");
+    }
     chaos.finish();
 }
 

@@ -27,6 +27,8 @@ const STOP_WAIT: Duration = Duration::from_secs(60);
 const CANNOT_LISTEN: i32 = 3;
 
 pub(in crate::cli::chaos) struct Children {
+    /// Looked up once, because the lookup gives no usable path after a build has replaced the file.
+    program: PathBuf,
     host: Ipv4Addr,
     directory: PathBuf,
     recorder: Arc<Recorder>,
@@ -50,6 +52,8 @@ impl Children {
         directory: &Path,
         recorder: Arc<Recorder>,
     ) -> Result<Self, Failure> {
+        let program = std::env::current_exe()
+            .map_err(|e| Failure::refused(format!("cannot find this program to start nodes: {e}")))?;
         // All of 127.0.0.0/8 is loopback. An address per process keeps concurrent runs apart.
         let [_, high, middle, low] = std::process::id().to_be_bytes();
         let host = Ipv4Addr::new(127, 64 | high & 63, middle, low);
@@ -58,7 +62,7 @@ impl Children {
             Failure::listen(format!("cannot listen on {host}: {e}. Check that the loopback interface is up."))
         })?;
         let nodes = Mutex::new((1..).take(count).map(|id| Node { id, process: None }).collect());
-        Ok(Self { host, directory: directory.to_owned(), recorder, network, nodes })
+        Ok(Self { program, host, directory: directory.to_owned(), recorder, network, nodes })
     }
 
     pub(super) fn addresses(&self, distance: u16) -> Vec<String> {
@@ -89,7 +93,7 @@ impl Children {
         let spawn = || {
             self.network.open(slot)?;
             let log = File::options().create(true).append(true).open(self.log(node.id))?;
-            child::command(&std::env::current_exe()?, None)?
+            child::command(&self.program, None)?
                 .args(["serve", "-DhttpTrustLoopback=true", "-DenableControllerInNamesrv=true", "--data"])
                 .arg(self.data_of(node.id))
                 .arg(format!("--node-id={}", node.id))

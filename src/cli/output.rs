@@ -104,6 +104,14 @@ pub(crate) fn warning(text: &str) {
     drop(writeln!(io::stderr(), "raft-namesrv: {}", printable(text, Keep::Nothing)));
 }
 
+/// Whether stdout and stderr lead to the same terminal, pipe or file, so that one reader sees both.
+pub(crate) fn streams_are_merged() -> bool {
+    match (rustix::fs::fstat(io::stdout()), rustix::fs::fstat(io::stderr())) {
+        (Ok(out), Ok(err)) => (out.st_dev, out.st_ino) == (err.st_dev, err.st_ino),
+        _ => false,
+    }
+}
+
 /// Quotes a word for the shell, if necessary.
 pub(crate) fn shell_word(word: &str) -> String {
     let is_plain = word.chars().all(|c| c.is_alphanumeric() || "-_=/.,:+@%".contains(c));

@@ -102,22 +102,27 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         warn_of_differences(route, &discovered);
     }
     let is_text = args.target.format() == Format::Text;
+    let warn_of_silent_nodes = || {
+        // The text has a line for each of them already.
+        if !(is_text && output::streams_are_merged()) {
+            let failures = given.iter().filter_map(|lookup| lookup.route.as_ref().err());
+            warn_skipped(failures.filter(|failure| failure.is_unanswered()));
+        }
+    };
     let is_missing =
         |lookup: &&RouteLookup| lookup.is_miss || lookup.route.as_ref().is_err_and(Failure::is_unanswered);
     if let Some(miss) = given.iter().find(|lookup| lookup.is_miss)
         && lookups.iter().all(is_missing)
         && is_text
     {
+        warn_of_silent_nodes();
         let denying: Vec<&str> =
             lookups.iter().filter(|lookup| lookup.is_miss).map(|lookup| &*lookup.address).collect();
         let timeout = discovery::step_timeout(&args.target);
         return Err(missing::explain(&args.topic, &miss.address, &denying, timeout).await);
     }
     check_answers(&args.topic, &given)?;
-    // The text has a line for each of them already.
-    if !is_text {
-        warn_skipped(given.iter().filter_map(|lookup| lookup.route.as_ref().err()));
-    }
+    warn_of_silent_nodes();
     check_equal(&args.topic, &given)
 }
 

@@ -91,7 +91,7 @@ fn suggested_commands_work_and_no_process_is_left_behind() {
     let mut dev = dev.expect("no free ports");
     let nodes = dev.nodes();
     assert_eq!(nodes.len(), 3, "{:#?}", dev.printed);
-    assert!(dev.printed.contains(&format!("Web page: http://{}/", nodes[2][3])));
+    assert!(dev.printed.contains(&format!("Web page: http://{}/", nodes[0][3])));
     for ((id, port), [node, pid, address, http]) in (1..).zip(dev.port..).zip(&nodes) {
         assert_eq!((node, address), (&id.to_string(), &format!("127.0.0.1:{port}")));
         assert_eq!(http, &format!("127.0.0.1:{}", port + 200));

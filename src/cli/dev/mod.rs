@@ -221,8 +221,7 @@ fn print_instructions(program: &Path, nodes: &[NodeProcess], data: &Path) -> Res
     let program = shell_word(&program.to_string_lossy());
     let directory = std::path::absolute(data).unwrap_or_else(|_| data.to_owned());
     let kill = format!("kill -9 $(cat {}/node-$CHAOS_NODE.pid)", shell_word(&directory.to_string_lossy()));
-    // The first node usually leads, and its page would go dark when the user kills the leader.
-    let page = nodes.last().map_or("", |node| &node.http_address);
+    let page = nodes.first().map_or("", |node| &node.http_address);
     let kill = shell_word(&kill);
     let restart = format!("kill -USR1 {}", std::process::id());
     output::text(&format!(

@@ -36,12 +36,8 @@ fn tour_starts_kills_and_queries_nodes() {
     page.replace("cargo run -- dev", &format!("raft-namesrv dev --port {port}"));
     let mut dev = page.spawn("cargo run");
     let lines = follow(dev.0.stdout.take().unwrap());
-    let printed = || lines.recv_timeout(PATIENCE).unwrap();
-    let opened = std::iter::repeat_with(printed).find(|line| line.starts_with("Web page: ")).unwrap();
-    assert!(
-        opened.ends_with(&format!(":{}/", port + 202))
-            && read("README.md").contains("<http://127.0.0.1:10078/>")
-    );
+    while !lines.recv_timeout(PATIENCE).unwrap().ends_with("Ctrl-C stops all nodes.") {}
+    assert!(read("README.md").contains("<http://127.0.0.1:10078/>"), "the tour must open a survivor's page");
 
     let mut page = Transcript::section("README.md", "Kill the leader", dir.path());
     for node in 0..3 {

@@ -1,7 +1,7 @@
 //! What a user types before reading the help.
 
 use super::{Broker, assert_fails, attempt, single_node, succeed};
-use crate::process::{free_address, run};
+use crate::process::{command_for, free_address, run};
 
 #[test]
 fn forms_of_other_commands_work() {
@@ -49,22 +49,29 @@ fn missing_topic_has_its_code_on_stdout_and_advice_on_stderr() {
 }
 
 #[test]
-fn route_reports_a_dead_node_once() {
+fn route_reports_a_dead_node_once_to_each_reader() {
     let dir = tempfile::tempdir().unwrap();
     let node = single_node(dir.path(), &[]);
     let _broker = Broker::master(&node, "a", "127.0.0.1:1", &["orders"]);
     let dead = free_address();
+    let addresses = format!("{dead};{}", node.at());
+    let lines =
+        |bytes: &[u8]| String::from_utf8_lossy(bytes).lines().filter(|line| line.contains(&dead)).count();
     for (topic, code) in [("orders", 0), ("prices", 1)] {
-        let route = run(&["route", topic, "-n", &format!("{dead};{}", node.at())]);
-        let lines =
-            |bytes| String::from_utf8_lossy(bytes).lines().filter(|line| line.contains(&dead)).count();
+        let arguments = ["route", topic, "-n", &addresses];
+        let apart = run(&arguments);
         assert_eq!(
-            (route.status.code(), lines(&route.stdout), lines(&route.stderr)),
-            (Some(code), 1, 0),
-            "{route:?}"
+            (apart.status.code(), lines(&apart.stdout), lines(&apart.stderr)),
+            (Some(code), 1, 1),
+            "{apart:?}"
         );
+
+        let mut shell = command_for("sh");
+        shell.args(["-c", r#"exec "$0" "$@" 2>&1"#, env!("CARGO_BIN_EXE_raft-namesrv")]);
+        let merged = shell.args(arguments).output().unwrap();
+        assert_eq!((merged.status.code(), lines(&merged.stdout)), (Some(code), 1), "{merged:?}");
     }
-    let json = run(&["route", "orders", "--json", "-n", &format!("{dead};{}", node.at())]);
+    let json = run(&["route", "orders", "--json", "-n", &addresses]);
     assert!(String::from_utf8_lossy(&json.stderr).contains("skipped"), "{json:?}");
 }
 

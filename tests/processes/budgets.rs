@@ -34,6 +34,11 @@ fn budget(node: &Node, kind: &str) -> usize {
     metric(node, &format!("rocketmq_namesrv_budget_bytes{{kind=\"{kind}\"}}"))
 }
 
+/// Linux derives the peak from approximate counters, so a later reading can be slightly lower.
+fn peak_growth_mib(node: &Node, before_kib: usize) -> usize {
+    node.peak_resident_kib().saturating_sub(before_kib) / 1024
+}
+
 /// Generates `count` distinct names of `bytes` bytes each.
 fn names(count: usize, bytes: usize) -> impl ExactSizeIterator<Item = String> {
     (0..count).map(move |number| format!("{number:0>bytes$}"))
@@ -55,7 +60,7 @@ fn unread_topic_lists_hold_the_memory_of_only_one() {
         lookup(&mut other);
         metric::<usize>(&node, "rocketmq_namesrv_budget_refusals_total{kind=\"replies\"}") > 0
     });
-    let grown = (node.peak_resident_kib() - before) / 1024;
+    let grown = peak_growth_mib(&node, before);
     assert!(grown < 150, "{grown} MiB for 36 KB of requests; one response is 10 MB");
     until("exactly one response is buffered", || {
         (10_000_000..20_000_000).contains(&budget(&node, "replies"))
@@ -140,7 +145,7 @@ fn unread_small_replies_share_one_budget() {
         lookup(&mut other);
         metric::<usize>(&node, "rocketmq_namesrv_budget_refusals_total{kind=\"small_replies\"}") > 0
     });
-    let grown = (node.peak_resident_kib() - before) / 1024;
+    let grown = peak_growth_mib(&node, before);
     assert!(grown < 45, "{grown} MiB for {CLIENTS} clients with 18 MB unread each");
     // These reads run concurrently, so replies and refusals come in any order.
     let gets_the_value =
@@ -170,7 +175,7 @@ fn compression_bombs_are_inflated_one_at_a_time() {
         let response = client.next().unwrap();
         assert!(response.code == 1 || response.code == 2, "{:?}", response.remark);
     }
-    let grown = (node.peak_resident_kib() - before) / 1024;
+    let grown = peak_growth_mib(&node, before);
     assert!(grown < 350, "{grown} MiB for twelve bodies of 60 MB");
     assert_eq!(budget(&node, "registrations"), 0);
     other.call_ok(&registration("small", "0", "10.0.0.1:10911", &["t0", "t1", "t2"]));
@@ -196,7 +201,7 @@ fn incomplete_frames_stay_within_budget_and_time_out() {
         lookup(&mut other);
         metric::<usize>(&node, closed) == sending.len()
     });
-    let grown = (node.peak_resident_kib() - before) / 1024;
+    let grown = peak_growth_mib(&node, before);
     assert!(grown < 64 + 16 + 70, "{grown} MiB for a budget of 64 MiB plus one frame");
     until("the budgets are released", || (budget(&node, "frames"), budget(&node, "small_frames")) == (0, 0));
     until("the memory is released", || node.resident_kib() < before + 50 * 1024);

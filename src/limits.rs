@@ -38,6 +38,8 @@ pub(crate) const REPORT_HEARTBEATS_MAX: usize = 4_096;
 pub(crate) const TRACKED_REPLICAS_MAX: usize = 65_536;
 /// Brokers that one command removes.
 pub(crate) const REMOVALS_MAX: usize = 4_096;
+/// Suspensions that the leader starts or ends at once. The rest follow in the next round.
+pub(crate) const SUSPENSIONS_PER_ROUND_MAX: usize = 1_024;
 /// Notices waiting to be sent to brokers. Further ones are dropped with a warning.
 pub(crate) const QUEUED_NOTICES_MAX: usize = 1_024;
 

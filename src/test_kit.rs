@@ -46,6 +46,12 @@ pub async fn undrain(running: &RunningNode) {
     running.undrain("test".into()).await;
 }
 
+/// Counts the brokers that answered this node's last probe, as the metric does.
+#[must_use]
+pub fn brokers_answering(running: &RunningNode) -> usize {
+    running.liveness.brokers_answering()
+}
+
 /// Runs `controller elect`.
 ///
 /// # Errors

@@ -6,6 +6,7 @@ mod handovers;
 pub(crate) use handovers::Handovers;
 
 use crate::namesrv::health::{self, GroupHealth, Mark};
+use crate::namesrv::suspensions::routed_queues;
 use crate::util::address::is_same;
 use crate::util::phrases::{counted, first_of};
 use describe::{describe, describe_queues, names};
@@ -286,9 +287,11 @@ impl<'a> Subject<'a> {
             | Event::DrainChanged { broker, .. }
             | Event::PermissionChanged { broker, .. }
             | Event::Conflict { broker, .. } => self.is(broker),
+            Event::Cluster(event) => event
+                .process()
+                .is_some_and(|(broker, address)| is_same(address, self.name) || self.is(broker)),
             Event::ClusterGone { .. }
             | Event::ViewChanged { .. }
-            | Event::Cluster(_)
             | Event::MinBrokerIdChanged { .. }
             | Event::KvChanged { .. }
             | Event::SettingsChanged { .. }
@@ -324,10 +327,8 @@ fn possible_hosts(table: &RouteInfo, subject: &Subject<'_>) -> String {
 fn now(table: &RouteInfo, name: &str) -> Option<String> {
     let mut found = Vec::new();
     if let Some(topic) = table.topic_row(name) {
-        let listed = topic.queues().take(LISTED_BROKERS_MAX);
-        let listed = listed.map(|(broker, queues)| {
-            format!("{broker} ({})", describe_queues(table.served_queues(broker, *queues)))
-        });
+        let listed = routed_queues(table, name).take(LISTED_BROKERS_MAX);
+        let listed = listed.map(|(broker, queues, _)| format!("{broker} ({})", describe_queues(queues)));
         found.push(format!("topic {name} is on {}", first_of(&listed.collect::<Vec<_>>(), topic.ids.len())));
     }
     if let Some(group) = table.group(name) {
@@ -342,6 +343,9 @@ fn now(table: &RouteInfo, name: &str) -> Option<String> {
     }
     if let Some(origin) = table.drain(name) {
         found.push(format!("{name} was drained by {}", origin.peer));
+    }
+    if table.suspension(name).is_some() {
+        found.push(format!("the master of {name} is frozen, and suspended until it answers"));
     }
     let controlled = table.controlled_group(name);
     if !controlled.is_absent() {

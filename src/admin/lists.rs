@@ -6,7 +6,7 @@ mod topics;
 
 use super::api::{route_body, route_json};
 use super::history::{Handovers, RecordView};
-use crate::namesrv::health::accepts_writes;
+use crate::namesrv::suspensions::routed_queues;
 use crate::node::RunningNode;
 use crate::security::access::AuditQuery;
 use order::{directed, first, natural};
@@ -96,9 +96,8 @@ impl Lookup {
 }
 
 fn route(table: &RouteInfo, topic: &str) -> Value {
-    let queues = table.topic_row(topic).into_iter().flat_map(|topic| topic.queues());
-    let open = queues.filter(|(broker, queues)| accepts_writes(table, broker, *queues));
-    let writable_on: Vec<_> = open.map(|(broker, _)| broker).collect();
+    let writable_on: Vec<_> =
+        routed_queues(table, topic).filter_map(|(broker, _, is_open)| is_open.then_some(broker)).collect();
     json!({
         "revision": table.revision().map(|id| id.index),
         "route": route_json(&route_body(table, topic)),

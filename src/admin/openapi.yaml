@@ -1052,7 +1052,7 @@ components:
 
     Route:
       description: >-
-        RocketMQ's TopicRouteData as a client receives it, with drains applied but no address view; null if the
+        RocketMQ's TopicRouteData as a client receives it, with drains and suspensions but no address view; null if the
         topic has no route
       type: [object, "null"]
       required: [brokerDatas, filterServerTable, queueDatas]
@@ -1164,7 +1164,8 @@ components:
       description: Something about a broker name or process that an operator should see. `Fleet.legend` explains each.
       type: string
       x-extensible-enum: [
-        lost, no-master, address-clash, held, overdue, single-copy, write-wiped, replica-lost, paused, drained, excluded,
+        lost, no-master, address-clash, held, frozen, overdue, single-copy, write-wiped, replica-lost, paused, drained,
+        excluded,
       ]
 
     MarkInfo:
@@ -1297,7 +1298,8 @@ components:
           description: A stable identifier of the event
           type: string
           x-extensible-enum: [
-            userChanged, settingsChanged, brokerDrained, brokerUndrained, viewChanged, permissionChanged,
+            userChanged, settingsChanged, brokerDrained, brokerUndrained, brokerSuspended, brokerResumed,
+            viewChanged, permissionChanged,
             leaderElected, membersChanged, nodeDrained, nodeUndrained, clusterRestored, evictionGuardChanged,
             brokerRemoved, brokerNameGone, topicGone, brokerRegistered, topicsChanged, conflict, replicaAdded,
             replicaRestarted, replicaCaughtUp, switchoverStarted, masterFenced, switchoverAborted,

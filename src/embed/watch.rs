@@ -62,7 +62,7 @@ pub enum Event {
     DrainChanged { broker: String, drained: bool },
     /// An operator set or deleted an address view.
     AddressViewChanged { name: String },
-    /// Any other change that the HTTP watch reports, such as a conflict or a new user, with the same `kind`
+    /// Any other change that the HTTP watch reports, such as a frozen master or a new user, with the same `kind`
     /// and the same sentence in `what`.
     Other { kind: String, broker: Option<String>, what: String },
 }
@@ -109,7 +109,7 @@ impl Event {
                 Self::DrainChanged { broker: broker.into(), drained }
             }
             Recorded::ViewChanged { name, .. } => Self::AddressViewChanged { name: name.into() },
-            // These follow from the events above, or do not affect any response to a client.
+            // These follow from the events above, or are reported as `Other`.
             Recorded::NameGone { .. }
             | Recorded::ClusterGone { .. }
             | Recorded::MinBrokerIdChanged { .. }

@@ -4,6 +4,7 @@
 mod probes;
 
 use super::messages::{LeaderAnswer, Message, Reply, ReportAnswer, TableStatus, decode, encode};
+use super::probe_addresses::OwnAddresses;
 use super::removals::RemovalOutcome;
 use super::tracker::{LeaderTable, Tracker};
 use super::{
@@ -88,6 +89,7 @@ impl Liveness {
             stop: CancellationToken::new(),
             expired: expired_to,
             probe_targets: OnceLock::new(),
+            own_addresses: OwnAddresses::default(),
         });
         Parts { liveness: Self { driver: driver.clone() }, messages: driver, expired }
     }
@@ -296,6 +298,7 @@ struct Driver {
     /// Publishes the connections to close.
     expired: mpsc::UnboundedSender<SessionId>,
     probe_targets: OnceLock<mpsc::UnboundedSender<ProbeTarget>>,
+    own_addresses: OwnAddresses,
 }
 
 impl Driver {
@@ -386,7 +389,7 @@ impl Driver {
 
     /// Handles a message from another node.
     async fn receive(&self, from: NodeId, message: Message) -> Reply {
-        let confirms = matches!(&message, Message::Report(report) if !report.confirm.is_empty());
+        let confirms = message.report().is_some_and(|report| !report.confirm.is_empty());
         let mut reply = self.with_table(|tracker, table| tracker.receive(from, message, table));
         // A confirmation acknowledges a registration, so the lease is not enough for it.
         if confirms && let Reply::Report(ReportAnswer { leader: Some(answer), .. }) = &mut reply {
@@ -425,7 +428,7 @@ impl Driver {
             tracing::debug!(term, %error, "failed to propose a liveness decision; will reevaluate");
         });
         let end = match outcome {
-            // The outcome of a guard change is read from the table.
+            // The outcome of any other change is read from the table.
             _ if !removes => return,
             Ok(proposed) => RemovalOutcome::Applied(proposed.position.index),
             Err(ProposeError::Refused(_)) => RemovalOutcome::Refused,

@@ -1,14 +1,17 @@
 //! Decides when a broker is frozen. The kernel of a frozen process keeps its connections open and completes new
 //! ones, so the evidence is a new connection on which a probe stays unanswered. A failed connection is no evidence.
+//!
+//! The verdict stands for as long as that probe stays open and unanswered.
 
 use super::SessionId;
+use super::messages::{Finding, Findings};
 use super::replicas::Moment;
-use core::net::{IpAddr, SocketAddr};
+use core::net::SocketAddr;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use storage::RouteInfo;
 use storage::deliberate_bug::Bug;
 use storage::route_info::BrokerKey;
+use storage::{Position, RouteInfo};
 
 /// How often an unanswered probe is judged.
 pub(crate) const PROBE_STEP: Duration = Duration::from_millis(200);
@@ -46,6 +49,7 @@ pub(crate) enum ProbeVerdict {
     Wait,
     /// It proves nothing.
     GiveUp,
+    /// Keep waiting: the answer will be the first sign of life.
     Frozen,
 }
 
@@ -76,24 +80,34 @@ struct Unanswered {
     on_new_connection: Duration,
 }
 
+/// This node finds a broker frozen.
+#[derive(Debug)]
+struct Verdict {
+    /// The session whose probe is the evidence.
+    witness: SessionId,
+    incarnation: Position,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Freezes {
     pub(super) options: ProbeOptions,
     watches: BTreeMap<ProbeTarget, Watch>,
+    verdicts: BTreeMap<BrokerKey, Verdict>,
+    /// The masters that the table shows as suspended, each with whether it has given a sign of life since.
+    suspended: BTreeMap<BrokerKey, bool>,
+    can_suspend: bool,
     was_full: bool,
 }
 
 impl Freezes {
-    /// Returns a target if probing should start for a session from `peer`.
+    /// Returns a target if probing should start for a session.
     pub(super) fn offer(
         &mut self,
         session: SessionId,
-        peer: IpAddr,
+        address: SocketAddr,
         broker: &BrokerKey,
         table: &RouteInfo,
     ) -> Option<ProbeTarget> {
-        // Otherwise a registration could make this node call a third host.
-        let address = socket_address(&broker.address).filter(|address| address.ip() == peer)?;
         let target = ProbeTarget { session, address, broker: broker.clone() };
         if self.watches.contains_key(&target) || !self.needs_probes(broker, table) {
             return None;
@@ -101,7 +115,7 @@ impl Freezes {
         if self.watches.len() >= self.options.targets_max {
             if !std::mem::replace(&mut self.was_full, true) {
                 tracing::warn!(
-                    "this node can probe only {} brokers, so the others stay routed until their timeout if they freeze. \
+                    "this node can probe only {} brokers, so the others stay writable until their timeout if they freeze. \
                      Raise `ulimit -n` or lower connectionsMax; each broker needs two open files",
                     self.options.targets_max
                 );
@@ -112,7 +126,7 @@ impl Freezes {
         Some(target)
     }
 
-    /// The controller judges its own brokers: a master must not leave the routes before it can be replaced.
+    /// The controller judges its own brokers: it replaces a frozen master.
     fn needs_probes(&self, broker: &BrokerKey, table: &RouteInfo) -> bool {
         table.live(broker).is_some_and(|live| {
             Duration::from_millis(live.timeout_ms) > self.options.timeout
@@ -150,8 +164,9 @@ impl Freezes {
         target: &ProbeTarget,
         has_new_connection: bool,
         heartbeat: Duration,
+        table: &RouteInfo,
     ) -> ProbeVerdict {
-        let Some(Watch { answered, probe: Some(probe), .. }) = self.watches.get_mut(target) else {
+        let Some(Watch { answered, last_end, probe: Some(probe), .. }) = self.watches.get_mut(target) else {
             return ProbeVerdict::GiveUp;
         };
         let before = std::mem::replace(&mut probe.last_step, now);
@@ -167,7 +182,14 @@ impl Freezes {
         // Earlier probes may have failed for another reason, so this one must cover the timeout by itself.
         let is_proven =
             probe.waited + self.options.period() >= timeout && probe.on_new_connection >= timeout / 2;
-        if is_proven && answered.is_some_and(|at| now.in_service >= at.max(heartbeat) + timeout) {
+        if is_proven
+            && answered.is_some_and(|at| now.in_service >= at.max(heartbeat) + timeout)
+            && !self.verdicts.contains_key(&target.broker)
+            && let Some(live) = table.live(&target.broker)
+        {
+            *last_end = ProbeEnd::Unanswered;
+            let verdict = Verdict { witness: target.session, incarnation: live.incarnation };
+            self.verdicts.insert(target.broker.clone(), verdict);
             ProbeVerdict::Frozen
         } else if probe.waited >= timeout * 2 {
             ProbeVerdict::GiveUp
@@ -176,14 +198,74 @@ impl Freezes {
         }
     }
 
-    /// Returns the time of a frozen broker's last answer. It is not judged again until it gives another, so a broker
-    /// that still registers is removed only once.
-    pub(super) fn take_answer(&mut self, target: &ProbeTarget) -> Option<Duration> {
-        self.watches.get_mut(target)?.answered.take()
+    /// Returns whether this target's probe is the evidence for a verdict. It is awaited for as long as that holds.
+    pub(super) fn is_witness(&self, target: &ProbeTarget) -> bool {
+        self.verdicts.get(&target.broker).is_some_and(|verdict| verdict.witness == target.session)
+    }
+
+    /// Records a broker's request. After a verdict, the broker is not judged again until it also answers a probe, so
+    /// one that only registers is suspended only once.
+    pub(super) fn heartbeat(&mut self, broker: &BrokerKey) {
+        if self.verdicts.contains_key(broker) {
+            self.watches_of(broker).for_each(|watch| watch.answered = None);
+        }
+        self.note_sign_of_life(broker);
+    }
+
+    fn note_sign_of_life(&mut self, broker: &BrokerKey) {
+        self.void_verdict(broker);
+        if let Some(has_woken) = self.suspended.get_mut(broker) {
+            *has_woken = true;
+        }
+    }
+
+    /// Also gives up the broker's probes, so that another verdict needs new evidence.
+    fn void_verdict(&mut self, broker: &BrokerKey) {
+        if self.verdicts.remove(broker).is_some() {
+            self.watches_of(broker).for_each(|watch| watch.probe = None);
+        }
+    }
+
+    fn watches_of(&mut self, broker: &BrokerKey) -> impl Iterator<Item = &mut Watch> {
+        self.watches.iter_mut().filter(move |(target, _)| target.broker == *broker).map(|(_, watch)| watch)
+    }
+
+    /// Voids the verdicts that the table has overtaken: another node may have had a sign of life that this one missed.
+    pub(super) fn follow(&mut self, table: &RouteInfo) {
+        self.can_suspend = table.can_suspend();
+        let before = std::mem::take(&mut self.suspended);
+        let has_woken = |key: &BrokerKey| before.get(key) == Some(&true);
+        self.suspended = table.suspended_masters().map(|key| (key.clone(), has_woken(&key))).collect();
+        let is_overtaken = |(key, verdict): &(&BrokerKey, &Verdict)| {
+            let was_resumed = before.contains_key(*key) && !self.suspended.contains_key(*key);
+            was_resumed
+                || !self.needs_probes(key, table)
+                || table.live(key).is_none_or(|live| live.incarnation != verdict.incarnation)
+        };
+        let overtaken: Vec<_> =
+            self.verdicts.iter().filter(is_overtaken).map(|(key, _)| key.clone()).collect();
+        overtaken.iter().for_each(|key| self.void_verdict(key));
+    }
+
+    /// Returns what the leader must know. Below cluster version 8 that is nothing, since it might not understand.
+    pub(super) fn findings(&self) -> Findings {
+        let woken =
+            self.suspended.iter().filter(|(_, has_woken)| **has_woken).map(|(key, _)| (key, Finding::Woken));
+        let frozen = self.verdicts.iter().map(|(key, verdict)| (key, Finding::Frozen(verdict.incarnation)));
+        frozen
+            .chain(woken)
+            .filter(|_| self.can_suspend)
+            .map(|(key, finding)| (key.clone(), finding))
+            .collect()
     }
 
     /// Ends a probe, and returns the time until the next one.
     pub(super) fn end(&mut self, now: Duration, target: &ProbeTarget, end: ProbeEnd) -> Duration {
+        if end != ProbeEnd::Unanswered {
+            self.note_sign_of_life(&target.broker);
+        } else if self.is_witness(target) {
+            self.void_verdict(&target.broker);
+        }
         let Some(watch) = self.watches.get_mut(target) else { return Duration::ZERO };
         *watch = Watch {
             answered: if end == ProbeEnd::Unanswered { watch.answered } else { Some(now) },
@@ -197,29 +279,5 @@ impl Freezes {
     /// Counts the targets that answered their last probe.
     pub(super) fn answering(&self) -> usize {
         self.watches.values().filter(|watch| watch.last_end != ProbeEnd::Unanswered).count()
-    }
-}
-
-/// Brokers write IPv6 addresses with or without brackets.
-fn socket_address(text: &str) -> Option<SocketAddr> {
-    let (host, port) = text.rsplit_once(':')?;
-    let ip: IpAddr = host.trim_matches(['[', ']']).parse().ok()?;
-    Some(SocketAddr::new(ip.to_canonical(), port.parse().ok()?))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::socket_address;
-
-    #[test]
-    fn addresses_are_read_as_brokers_write_them() {
-        for (text, address) in [
-            ("[fd00::1]:1", "[fd00::1]:1"),
-            ("fd00:0:0:0:0:0:0:1:1", "[fd00::1]:1"),
-            ("[::ffff:10.0.0.1]:1", "10.0.0.1:1"),
-        ] {
-            assert_eq!(socket_address(text), Some(address.parse().unwrap()));
-        }
-        assert_eq!(["broker-a:1", "10.0.0.1", "10.0.0.1:70000"].map(socket_address), [None; 3]);
     }
 }

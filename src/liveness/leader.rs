@@ -1,5 +1,5 @@
 //! The leader's state for one term: all nodes' sessions, the leases, pending disconnects and proposed
-//! removals. It decides which brokers are gone.
+//! removals. It decides which brokers are gone, and which masters are suspended.
 
 use super::clock::Now;
 use super::disconnects::{Disconnects, is_current};
@@ -11,7 +11,7 @@ use super::messages::{
 use super::nodes::Nodes;
 use super::removals::Removals;
 use super::sessions::KeyedHasher;
-use super::{RegistrationStatus, Strength};
+use super::{RegistrationStatus, Strength, suspensions};
 use crate::limits::REMOVALS_MAX;
 use raft::NodeId;
 use std::time::Duration;
@@ -19,8 +19,9 @@ use storage::command::{RemoveBrokers, SetEvictionGuard};
 use storage::route_info::BrokerKey;
 use storage::{Change, RouteInfo};
 
-/// How often a guard change is proposed again until the table reflects it. Repeating it is harmless.
-const GUARD_AGAIN_AFTER: Duration = Duration::from_millis(250);
+/// How often a change of the guard or of a suspension is proposed again until the table reflects it. Repeating it is
+/// harmless.
+const PROPOSE_AGAIN_AFTER: Duration = Duration::from_millis(250);
 /// How often to check whether the guard can end.
 const REVIEW_EVERY: Duration = Duration::from_secs(1);
 
@@ -42,6 +43,7 @@ pub(super) struct Leader {
     /// The last proposed guard state, and the running time of the proposal.
     guard_proposed: Option<(bool, Duration)>,
     review_due: Duration,
+    suspensions_due: Duration,
 }
 
 impl Leader {
@@ -177,7 +179,24 @@ impl Leader {
             self.leases.extend_all(now.in_service);
         }
         let removals = self.decide_removals(now, table, guard);
-        removals.into_iter().chain(self.decide_guard(now, table, guard)).collect()
+        let suspensions = self.decide_suspensions(now, table, guard);
+        removals.into_iter().chain(self.decide_guard(now, table, guard)).chain(suspensions).collect()
+    }
+
+    fn decide_suspensions(&mut self, now: Now, table: &RouteInfo, guard: &Guard) -> Vec<Change> {
+        if now.running < self.suspensions_due {
+            return Vec::new();
+        }
+        let is_leaving = |key: &BrokerKey| {
+            guard.since.is_none()
+                && self.disconnects.pending.contains_key(key)
+                && !self.nodes.has_session(key)
+        };
+        let changes = suspensions::decide(self.term, &self.nodes, table, is_leaving);
+        if !changes.is_empty() {
+            self.suspensions_due = now.running + PROPOSE_AGAIN_AFTER;
+        }
+        changes
     }
 
     /// Returns the leases of brokers that have disconnected or expired.
@@ -222,7 +241,7 @@ impl Leader {
     /// Returns a change that starts or ends the guard, if the table disagrees with the local state.
     fn decide_guard(&mut self, now: Now, table: &RouteInfo, guard: &Guard) -> Option<Change> {
         let active = guard.since.is_some();
-        let is_recent = |(proposed, at)| proposed == active && now.running < at + GUARD_AGAIN_AFTER;
+        let is_recent = |(proposed, at)| proposed == active && now.running < at + PROPOSE_AGAIN_AFTER;
         if active == table.eviction_guard().is_some() || self.guard_proposed.is_some_and(is_recent) {
             return None;
         }

@@ -4,6 +4,7 @@
 use super::{RegistrationStatus, Strength, Survey};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use storage::Position;
 use storage::command::Name;
 use storage::format::{self, FormatError};
@@ -31,6 +32,33 @@ pub(super) enum Message {
     Held,
     /// Like `Survey`. Since cluster version 7.
     SurveyWithLostLogs(Vec<Name>),
+    /// Like `Report`, from a sender that has findings. Since cluster version 8.
+    ReportWithFindings(Report, Findings),
+}
+
+impl Message {
+    pub(super) fn of_report(report: Report, findings: Findings) -> Self {
+        if findings.is_empty() { Self::Report(report) } else { Self::ReportWithFindings(report, findings) }
+    }
+
+    pub(super) fn report(&self) -> Option<&Report> {
+        match self {
+            Self::Report(report) | Self::ReportWithFindings(report, _) => Some(report),
+            _ => None,
+        }
+    }
+}
+
+/// All of a node's findings. Each report replaces them.
+pub(super) type Findings = BTreeMap<BrokerKey, Finding>;
+
+/// What a node's probes and sessions say about a broker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Finding {
+    /// The process with this registration is frozen.
+    Frozen(Position),
+    /// It is suspended, but has given a sign of life.
+    Woken,
 }
 
 /// The reply to a [`Message`].
@@ -206,6 +234,11 @@ mod tests {
             departed: vec![(broker.clone(), 300, true)],
             disconnects: vec![(broker.clone(), at)],
         };
+        let other = BrokerKey { address: "b:1".into(), ..broker.clone() };
+        let with_findings = Message::of_report(
+            report(SessionReport::Incremental(Vec::new())).report().unwrap().clone(),
+            [(broker.clone(), Finding::Frozen(at)), (other, Finding::Woken)].into(),
+        );
         let cases = [
             (
                 report(SessionReport::Incremental(changes)),
@@ -214,6 +247,10 @@ mod tests {
             (
                 report(SessionReport::Full(full)),
                 "01030007020109040101016303613a3100fa01016303613a31fb2c010101016303613a31fb2c010101016303613a31fa01016303613a31",
+            ),
+            (
+                with_findings,
+                "0103070702010904000001016303613a31fa01016303613a3102016303613a3100fb2c0101016303623a3101",
             ),
             (Message::Probe(probe), "0103010904"),
             (Message::Ping, "010302"),

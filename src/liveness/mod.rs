@@ -1,13 +1,14 @@
 //! Tracks which brokers are alive.
 //!
 //! Each node tracks its own sessions and reports them to the leader. Only the leader keeps leases and decides
-//! which brokers are gone. All of this is soft state; only removals and the start and end of the mass
-//! eviction guard are log entries.
+//! which brokers are gone. All of this is soft state; only removals, suspensions and the start and end of
+//! the mass eviction guard are log entries.
 //!
 //! `driver` → `tracker` → `sessions`, `reporter`, `peers` (every node) and `leader` → `nodes`, `leases`,
 //! `disconnects`, `removals`, `guard`. Only `driver` waits, spawns tasks or reads a clock.
 //!
-//! `freezes` judges the probes that a node sends to its brokers, and ends the session of one that is frozen.
+//! `freezes` judges the probes that a node sends to its brokers. Its findings go to the leader, where `suspensions`
+//! draws the conclusions.
 //!
 //! `replicas` tracks the heartbeats of brokers in controller mode, on the same clock. The controller draws
 //! the conclusions.
@@ -22,10 +23,12 @@ mod leases;
 mod messages;
 mod nodes;
 mod peers;
+mod probe_addresses;
 mod removals;
 mod replicas;
 mod reporter;
 mod sessions;
+mod suspensions;
 mod tracker;
 
 #[cfg(test)]

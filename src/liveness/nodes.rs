@@ -2,7 +2,7 @@
 //! from reports.
 
 use super::clock::Now;
-use super::messages::{End, FullReport, Report, SessionChange, SessionReport};
+use super::messages::{End, Findings, FullReport, Report, SessionChange, SessionReport};
 use super::peers::Peers;
 use super::{NodeStatus, Strength};
 use raft::NodeId;
@@ -33,6 +33,7 @@ pub(super) struct NodeView {
     votes: Option<bool>,
     /// Each broker's strongest session on the node.
     pub(super) sessions: BTreeMap<BrokerKey, Strength>,
+    pub(super) findings: Findings,
     /// The node's disconnects that were settled since the last reply to it.
     pub(super) settled: BTreeSet<BrokerKey>,
     pub(super) probe_answered: u64,
@@ -143,9 +144,13 @@ impl Nodes {
         !self.views.values().any(|view| view.votes == Some(true) && view.is_awaited(now))
     }
 
+    pub(super) fn reachable(&self) -> impl Iterator<Item = &NodeView> {
+        self.views.values().filter(|view| view.reachable)
+    }
+
     /// Returns whether a broker has a session on any reachable node.
     pub(super) fn has_session(&self, broker: &BrokerKey) -> bool {
-        self.views.values().any(|view| view.reachable && view.sessions.contains_key(broker))
+        self.reachable().any(|view| view.sessions.contains_key(broker))
     }
 
     /// Returns whether every other member that is reachable or still expected to report has answered a probe.

@@ -71,8 +71,6 @@ pub(super) struct Sessions {
     /// the last session. For brokers that do not fit in the map, the next leader starts the idle time at
     /// zero.
     pub(super) departed: BoundedBrokerMap<(Duration, bool)>,
-    /// The departed brokers that were frozen, each with its last sign of life.
-    pub(super) frozen: BoundedBrokerMap<Duration>,
     /// Disconnects that the leader has not settled yet, with the registration that each session belonged to.
     /// A disconnect that does not fit is reported only as a change; if that report is lost, the broker
     /// expires by timeout.
@@ -165,7 +163,6 @@ impl Sessions {
         self.names_bytes += key.name_bytes();
         self.connections.entry(session).or_default().insert(key.clone());
         self.departed.remove(key);
-        self.frozen.remove(key);
         Ok(())
     }
 
@@ -181,22 +178,6 @@ impl Sessions {
     ) -> Vec<SessionChange> {
         let brokers = self.connections.remove(&session).unwrap_or_default();
         brokers.into_iter().filter_map(|key| self.end(session, key, by, trust_after)).collect()
-    }
-
-    /// Ends a frozen broker's session as if the broker had closed it. The connection stays open, because other
-    /// brokers may share it, and so that the broker's first registration after waking succeeds.
-    pub(super) fn freeze(
-        &mut self,
-        session: SessionId,
-        key: &BrokerKey,
-        since: Duration,
-    ) -> Option<SessionChange> {
-        let key = self.connections.get_mut(&session)?.take(key)?;
-        if self.connections_of(&key).eq([session]) {
-            self.frozen.insert(&key, since);
-        }
-        // Unlike a close, the evidence cannot date from before this node's last pause or partition.
-        self.end(session, key, ClosedBy::Peer, Duration::ZERO)
     }
 
     fn end(

@@ -8,7 +8,7 @@ use super::disconnects::is_current;
 use super::freezes::Freezes;
 use super::guard::Guard;
 use super::leader::{Leader, applied_index};
-use super::messages::{Message, Reply, Report, ReportAnswer, SessionChange, TableStatus};
+use super::messages::{Findings, Message, Reply, Report, ReportAnswer, SessionChange, TableStatus};
 use super::peers::{PING_AFTER, Peers};
 use super::removals::RemovalOutcome;
 use super::replicas::{Heartbeat, Moment, Replicas, Survey};
@@ -153,6 +153,7 @@ impl Tracker {
         self.counters.sessions_refused += u64::from(change.is_err());
         self.changed(change?);
         self.note_first_heartbeat(session);
+        self.freezes.heartbeat(broker);
         self.counters.heartbeats += 1;
         if let Some(leader) = &mut self.leader {
             leader.heartbeat(now, self.node_id, broker, 0);
@@ -250,7 +251,8 @@ impl Tracker {
     pub(super) fn poll(&mut self) -> Vec<(NodeId, Message)> {
         let now = self.clock.now;
         let leader = self.reporter.leader;
-        let report = self.reporter.poll(now, &mut self.sessions).map(Message::Report);
+        let report = self.reporter.poll(now, &mut self.sessions);
+        let report = report.map(|report| Message::of_report(report, self.freezes.findings()));
         self.counters.reports_sent += u64::from(report.is_some());
         let probe = self.leader.as_ref().and_then(Leader::probe);
         let ping = !self.clock.reached_leader_within(PING_AFTER);
@@ -268,7 +270,7 @@ impl Tracker {
                 self.clock.reach_majority();
             }
         }
-        let Message::Report(report) = message else {
+        let Some(report) = message.report() else {
             self.peers.others.entry(to).and_modify(|peer| peer.in_flight = false);
             return;
         };
@@ -290,7 +292,12 @@ impl Tracker {
     /// Handles a message from another node.
     pub(super) fn receive(&mut self, from: NodeId, message: Message, table: LeaderTable) -> Reply {
         match message {
-            Message::Report(report) => Reply::Report(self.receive_report(from, report, table)),
+            Message::Report(report) => {
+                self.receive(from, Message::ReportWithFindings(report, Findings::new()), table)
+            }
+            Message::ReportWithFindings(report, findings) => {
+                Reply::Report(self.receive_report(from, report, findings, table))
+            }
             Message::Probe(probe) => {
                 self.reporter.answer_probe(from, probe);
                 Reply::Received
@@ -308,7 +315,13 @@ impl Tracker {
         }
     }
 
-    fn receive_report(&mut self, from: NodeId, report: Report, table: LeaderTable) -> ReportAnswer {
+    fn receive_report(
+        &mut self,
+        from: NodeId,
+        report: Report,
+        findings: Findings,
+        table: LeaderTable,
+    ) -> ReportAnswer {
         let now = self.clock.now;
         let refused = ReportAnswer { accepted: false, leader: None };
         let Some(leader) = self.leader.as_mut().filter(|_| from != self.node_id) else { return refused };
@@ -316,6 +329,7 @@ impl Tracker {
             self.counters.report_gaps += 1;
             return refused;
         };
+        leader.nodes.view(now, from).findings = findings;
         self.must_decide |= !leader.disconnects.pending.is_empty();
         ReportAnswer { accepted: true, leader: table.map(|table| leader.answer(from, &brokers, table)) }
     }
@@ -353,7 +367,6 @@ impl Tracker {
             }
             if table.live(&key).is_none() {
                 self.sessions.departed.remove(&key);
-                self.sessions.frozen.remove(&key);
                 to_close.extend(self.sessions.connections_of(&key).filter(|_| expired));
             }
         }
@@ -394,6 +407,7 @@ impl Tracker {
             leader.removals.applied(index);
         }
         self.sessions.disconnects.retain(|key, at| is_current(table, self.followed, key, *at));
+        self.freezes.follow(table);
     }
 
     /// Runs the leader's timers and decisions. Returns the term and the changes to propose in it.
@@ -404,9 +418,8 @@ impl Tracker {
         let table = table?;
         // Answer requests that were waiting for a previous leader or for a removal to finish.
         self.reporter.answer_requests(|broker| leader.confirm(table, broker));
-        let (term, mut changes) = (leader.term, leader.decide(self.clock.now, table, &mut self.guard));
-        changes.iter_mut().for_each(|change| self.name_freezes(change));
-        Some((term, changes))
+        leader.nodes.view(self.clock.now, self.node_id).findings = self.freezes.findings();
+        Some((leader.term, leader.decide(self.clock.now, table, &mut self.guard)))
     }
 
     /// Records the outcome of a removal proposal.

@@ -47,7 +47,8 @@ impl Observations {
         let is_overdue =
             times.is_some_and(|(idle, live)| *idle > live.timeout_ms.saturating_mul(OVERDUE_PERCENT) / 100);
         let is_held = self.held.as_ref().is_some_and(|held| held.contains(key));
-        present([(is_held, Mark::Held), (is_overdue, Mark::Overdue)])
+        let is_frozen = table.live(key).is_some_and(|live| table.is_suspended(live));
+        present([(is_held, Mark::Held), (is_frozen, Mark::Frozen), (is_overdue, Mark::Overdue)])
     }
 }
 

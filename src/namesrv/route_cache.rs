@@ -6,11 +6,12 @@
 //! whole. They are keyed by their queue data, so topics with equal queues share one body.
 //!
 //! Each address view has its own fragments. A zone only selects among them, so the zone names that clients send
-//! cannot fill the cache.
+//! cannot fill the cache. A suspended master's fragment has two forms, and the rest of the route selects one.
 //!
 //! Nothing is evicted when the tables change. Instead, a fragment is encoded again on its next use, and a
 //! whole route stays valid if none of its fragments has changed.
 
+use super::suspensions::{Offer, diverts};
 use super::zones::{Visibility, Zone};
 use crate::remoting::protocol::JsonStyle;
 use crate::remoting::protocol::body::{RouteExtras, RouteFragment, encode_route};
@@ -59,6 +60,19 @@ pub(super) struct Form {
 pub(super) struct Fragment {
     pub(super) encoded: RouteFragment,
     pub(super) visibility: Visibility,
+    pub(super) offer: Offer,
+    /// For a last resort, the same without write permission.
+    pub(super) closed: Option<Box<RouteFragment>>,
+}
+
+impl Fragment {
+    fn form(&self, is_diverted: bool) -> &RouteFragment {
+        self.closed.as_deref().filter(|_| is_diverted).unwrap_or(&self.encoded)
+    }
+
+    fn cost(&self) -> usize {
+        ENTRY_BYTES + self.encoded.len() + self.closed.as_ref().map_or(0, |closed| closed.len())
+    }
 }
 
 /// A request for a route.
@@ -226,12 +240,15 @@ impl Shard {
             let is_current = lookup.ids.iter().all(|id| {
                 let Some(cached) = self.fragments.get(&(*id, lookup.form)) else { return false };
                 if zone.as_ref().is_none_or(|zone| cached.fragment.visibility.includes(zone)) {
-                    visible.push(&cached.fragment.encoded);
+                    visible.push(&cached.fragment);
                 }
                 cached.checked == self.generation
             });
             if is_current {
-                return encode_route(&visible, lookup.extras, lookup.form.style);
+                let offers = visible.iter().map(|fragment| fragment.offer);
+                let is_diverted = diverts(lookup.extras.static_mappings.is_some(), offers);
+                let parts: Vec<_> = visible.into_iter().map(|fragment| fragment.form(is_diverted)).collect();
+                return encode_route(&parts, lookup.extras, lookup.form.style);
             }
             self.refresh(lookup);
         }
@@ -252,10 +269,10 @@ impl Shard {
             let changed = cached.filter(|old| old.fragment == fragment).map_or(generation, |old| old.changed);
             last_change = last_change.max(changed);
             self.changes += u64::from(changed == generation);
-            self.bytes += ENTRY_BYTES + fragment.encoded.len();
+            self.bytes += fragment.cost();
             let replaced =
                 self.fragments.insert(key, CachedFragment { fragment, checked: generation, changed });
-            self.bytes -= replaced.map_or(0, |old| ENTRY_BYTES + old.fragment.encoded.len());
+            self.bytes -= replaced.map_or(0, |old| old.fragment.cost());
         }
         last_change
     }

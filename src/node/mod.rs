@@ -2,6 +2,7 @@
 //! [`run`](crate::run()) puts them together.
 
 pub(crate) mod acknowledgments;
+mod added_settings;
 mod addresses;
 pub(crate) mod alert_key;
 pub(crate) mod client;
@@ -20,6 +21,7 @@ pub(crate) mod recent_log;
 mod running;
 pub(crate) mod status;
 
+pub(crate) use added_settings::AddedSettings;
 pub use addresses::Advertised;
 pub use error::RunError;
 pub use listeners::Listeners;

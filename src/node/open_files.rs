@@ -46,7 +46,7 @@ pub fn fit_open_files(config: &mut NodeConfig, files: u64) -> Result<Option<Stri
     let available = left - config.http_connections_max - config.notice_connections_max;
     let wanted = config.server.limits.connections;
     // Probes get what is left. If that is little, they take it from notifications, which can wait.
-    if config.probe_timeout().is_some() {
+    if super::AddedSettings::of(config).probe_timeout.is_some() {
         let for_probes = config.notice_connections_max * 3 / 4;
         config.notice_connections_max -= for_probes.saturating_sub(available.saturating_sub(wanted));
     }

@@ -9,15 +9,11 @@ use crate::server::ServerOptions;
 use raft::{Member, NodeId, SnapshotPolicy, Timing};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::time::Duration;
 use storage::log::LogOptions;
 use storage::{ClusterVersion, Command};
 
 /// The key under which code 319 reports the data directory id, since node ids are not unique across clusters.
 pub const DIRECTORY_ID_KEY: &str = "directoryId";
-/// [`NodeConfig`] and its parts cannot take more fields, so this setting lives in [`NodeConfig::shown_settings`].
-pub(super) const PROBE_TIMEOUT_KEY: &str = "brokerProbeTimeoutSeconds";
-const PROBE_TIMEOUT_SECONDS: u32 = 10;
 
 /// The complete configuration of a node.
 #[derive(Debug, Clone)]
@@ -68,16 +64,6 @@ impl NodeConfig {
     pub const HTTP_CONNECTIONS_MAX: usize = 32;
     /// Default for `notice_connections_max`.
     pub const NOTICE_CONNECTIONS_MAX: usize = 1_024;
-
-    /// Returns how long a probed broker may stay silent, or `None` if probing is off.
-    pub(crate) fn probe_timeout(&self) -> Option<Duration> {
-        let set = self.shown_settings.get(PROBE_TIMEOUT_KEY).and_then(|text| text.parse().ok());
-        Some(Duration::from_secs(set.unwrap_or(PROBE_TIMEOUT_SECONDS).into())).filter(|time| !time.is_zero())
-    }
-
-    pub(super) fn probe_timeout_mut(&mut self) -> &mut String {
-        self.shown_settings.entry(PROBE_TIMEOUT_KEY).or_insert_with(|| PROBE_TIMEOUT_SECONDS.to_string())
-    }
 
     /// Returns the default configuration for a single-node cluster.
     #[must_use]

@@ -9,7 +9,7 @@ use crate::controller::Brokers;
 use crate::limits::{BACKUPS_MAX, PROBED_BROKERS_MAX};
 use crate::liveness::{self, Liveness, ProbeOptions};
 use crate::namesrv::service::Service;
-use crate::node::config::POD_NAME_KEY;
+use crate::node::AddedSettings;
 use crate::node::{NodeConfig, RunError, RunningNode, peer_queries};
 use crate::security::credentials::Credentials;
 use crate::server::{ClientPort, Server};
@@ -97,6 +97,7 @@ pub(crate) async fn assemble(
         outbox,
         brokers,
     } = parts;
+    let added = AddedSettings::of(config);
     let liveness::Parts { liveness, messages, expired } =
         Liveness::new(config.liveness.clone(), Arc::clone(&runtime));
     let (messages, questions) = peer_queries::dispatcher(messages);
@@ -139,7 +140,7 @@ pub(crate) async fn assemble(
         server: Server::new(Arc::clone(&service), config.server.clone()),
         service,
         liveness,
-        is_pod: config.shown_settings.get(POD_NAME_KEY).is_some_and(|name| !name.is_empty()),
+        is_pod: added.is_pod,
         shown_settings: Arc::new(config.shown_settings.clone()),
         notices: Arc::default(),
         role_notices: Arc::default(),
@@ -147,7 +148,7 @@ pub(crate) async fn assemble(
         node,
     };
     let mut background = BackgroundTasks::of_node(&running, config, questions, outbox);
-    if let Some(timeout) = config.probe_timeout() {
+    if let Some(timeout) = added.probe_timeout {
         let targets_max = (machine.spare_files / broker_probes::FILES_PER_TARGET).min(PROBED_BROKERS_MAX);
         background.spawn(
             "broker probes",

@@ -68,16 +68,17 @@ impl Prober {
     async fn probe(&self, target: &ProbeTarget, link: Option<Link>) -> io::Result<Link> {
         let has_new_connection = AtomicBool::new(false);
         let mut asking = pin!(self.ask_twice(target, link, &has_new_connection));
+        let RunningNode { liveness, node, .. } = &self.running;
+        let mut has_warned = false;
         loop {
             if let Ok(result) = timeout(PROBE_STEP, &mut asking).await {
                 return result;
             }
-            match self.running.liveness.judge_probe(target, has_new_connection.load(Ordering::Relaxed)) {
-                ProbeVerdict::Wait => continue,
-                ProbeVerdict::GiveUp => {}
-                ProbeVerdict::Frozen => self.warn(target),
+            match liveness.judge_probe(target, has_new_connection.load(Ordering::Relaxed), &node.table()) {
+                ProbeVerdict::GiveUp => return Err(ErrorKind::TimedOut.into()),
+                ProbeVerdict::Frozen if !std::mem::replace(&mut has_warned, true) => self.warn(target),
+                ProbeVerdict::Frozen | ProbeVerdict::Wait => {}
             }
-            return Err(ErrorKind::TimedOut.into());
         }
     }
 
@@ -136,8 +137,8 @@ impl Prober {
             tracing::warn!(
                 broker = %target.address,
                 held_back,
-                "a broker accepts connections, but has not answered for {} s. It is removed unless another node still \
-                 counts it as alive. Check its garbage collection and its host's memory",
+                "a broker accepts connections, but has not answered for {} s. If it is a master and the other nodes \
+                 agree, it is suspended until it answers. Check its garbage collection and its host's memory",
                 self.options.timeout.as_secs()
             );
         }

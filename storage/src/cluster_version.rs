@@ -29,8 +29,10 @@ impl ClusterVersion {
     pub const SIXTH: Self = Self(6);
     /// Adds the removal of topics that a master no longer lists, and conflicts for more delayed registrations.
     pub const SEVENTH: Self = Self(7);
+    /// Adds the suspension of frozen masters.
+    pub const EIGHTH: Self = Self(8);
     /// The highest version that this build supports.
-    pub const KNOWN: Self = Self::SEVENTH;
+    pub const KNOWN: Self = Self::EIGHTH;
 
     /// Returns the highest version that all members support, if it is above `self`.
     ///

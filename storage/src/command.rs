@@ -1,7 +1,7 @@
 //! Every change to the cluster state, as data.
 //!
 //! One node proposes a [`Command`] and every node applies it. [`crate::format`] defines the disk and wire
-//! encoding. Add new [`Change`] variants at the end, and never reorder fields.
+//! encoding. Never reorder variants or fields.
 
 use crate::controller::{GroupNotes, UpdateGroup};
 use crate::directives::SetDirective;
@@ -11,6 +11,9 @@ use crate::{ClusterVersion, Position};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
+
+#[doc(hidden)]
+pub use crate::cluster_event::{ClusterEvent, Suspension, SuspensionCause};
 
 /// An immutable RocketMQ name or address: a topic, broker name, cluster or `ip:port`. Up to 23 bytes are
 /// stored inline; clones of a longer name share one allocation.
@@ -37,8 +40,7 @@ pub struct Origin {
     pub unix_ms: u64,
 }
 
-/// A mutation of the tables. New variants go at the end and require a new cluster version
-/// ([`Change::needs_version`]).
+/// A mutation of the tables. Each needs a certain cluster version ([`Change::needs_version`]).
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Change {
     /// REGISTER_BROKER (103).
@@ -77,7 +79,7 @@ pub enum Change {
     SetDrain(SetDrain),
     /// An operator adds, replaces or deletes an address view.
     SetAddressView(Box<SetAddressView>),
-    /// Adds an event of the nameserver cluster to the history.
+    /// Something that the nodes have established on their own. It also carries every command that is added later.
     RecordClusterEvent(Box<ClusterEvent>),
     /// REGISTER_TOPIC_IN_NAMESRV, which conflicts if one of its broker groups has a later version than this.
     #[doc(hidden)]
@@ -96,8 +98,7 @@ pub enum Change {
 impl Change {
     /// Returns the lowest cluster version whose log may contain this change.
     ///
-    /// This mapping is defined only here. A new variant needs a version above all existing ones, and the
-    /// build that adds it raises [`ClusterVersion::KNOWN`].
+    /// A new command needs a version above all released ones, and the build that adds it raises [`ClusterVersion::KNOWN`].
     #[must_use]
     pub fn needs_version(&self) -> ClusterVersion {
         match self {
@@ -124,9 +125,8 @@ impl Change {
             Self::SetUser(_) => ClusterVersion::THIRD,
             Self::RegisterBrokerWithDigest(..) => ClusterVersion::FOURTH,
             Self::UpdateGroup(_) => ClusterVersion::FIFTH,
-            Self::SetDrain(_) | Self::SetAddressView(_) | Self::RecordClusterEvent(_) => {
-                ClusterVersion::SIXTH
-            }
+            Self::SetDrain(_) | Self::SetAddressView(_) => ClusterVersion::SIXTH,
+            Self::RecordClusterEvent(event) => event.needs_version(),
             Self::RegisterTopicAt(..) | Self::UpdateGroupWithNotes(..) | Self::SetDirective(_) => {
                 ClusterVersion::SEVENTH
             }
@@ -458,18 +458,4 @@ pub struct SetUser {
     /// Allows deleting the last user, which opens the port to everyone. Apply enforces this because deletions
     /// can be concurrent.
     pub force: bool,
-}
-
-/// An event of the nameserver cluster itself.
-#[doc(hidden)]
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum ClusterEvent {
-    /// A node leads in a new term.
-    LeaderElected { node: u64, term: u64 },
-    /// The membership has changed. The ids are sorted.
-    MembersChanged { voters: Vec<u64>, learners: Vec<u64> },
-    /// A node was drained of its clients, or accepts them again.
-    NodeDrained { node: u64, drained: bool },
-    /// `restore` or `recover` created this cluster from another one's state at this revision.
-    Restored { revision: u64 },
 }

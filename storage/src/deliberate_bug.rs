@@ -53,6 +53,8 @@ pub enum Bug {
     DeadNewcomerIsAwaited,
     /// A broker counts as frozen although the probe could not connect to it.
     UnreachableIsFrozen,
+    /// A suspension lasts although no node finds the master frozen.
+    SuspensionNeedsNoWitness,
 }
 
 #[cfg(feature = "test-kit")]

@@ -26,6 +26,7 @@
 #![forbid(unsafe_code)]
 
 pub mod backup;
+mod cluster_event;
 pub mod cluster_version;
 pub mod command;
 #[doc(hidden)]

@@ -213,7 +213,7 @@ pub enum Event {
         /// The number of networks and of mapped addresses, or `None` if the view was deleted.
         size: Option<(u32, u32)>,
     },
-    /// An event of the nameserver cluster itself.
+    /// Something that the nodes have established on their own. It also carries every event that is added later.
     Cluster(Box<ClusterEvent>),
     /// Stands in the history for the events of one registration. Apply never emits it.
     Registration(Box<RegistrationSummary>),
@@ -275,7 +275,8 @@ impl Event {
                 let RegistrationSummary { cluster, broker, address, examples, .. } = &mut **summary;
                 [cluster, broker, address].into_iter().chain(examples).for_each(visit);
             }
-            Self::EvictionGuardChanged { .. } | Self::Cluster(_) => {}
+            Self::Cluster(event) => event.for_each_name(visit),
+            Self::EvictionGuardChanged { .. } => {}
         }
     }
 }

@@ -109,6 +109,7 @@ fn interrupt_heals_checks_and_cleans_up() {
     let checked = run(&["chaos", "check", history.to_str().unwrap()]);
     assert_eq!(checked.status.code(), Some(code));
     assert!(String::from_utf8_lossy(&checked.stdout).contains("a frozen broker leaves"), "{checked:?}");
+    assert!(std::fs::read_to_string(&history).unwrap().contains(r#""returned":true"#), "{checked:?}");
     let (code, stderr) = failure_of(&["chaos", "--out", dir.path().to_str().unwrap()]);
     assert!(code == 1 && stderr.contains("Choose another --out"), "{stderr}");
 }

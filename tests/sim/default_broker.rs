@@ -19,13 +19,18 @@ use tokio_util::task::AbortOnDropHandle;
 
 pub(crate) const HOST_ID: HostId = 140;
 pub(crate) const PERIOD: Duration = Duration::from_secs(30);
+pub(crate) const NAME: &str = "default";
 const ADDRESS: &str = "10.0.0.140:10911";
 const LISTENER: &str = "140.broker";
 /// What `Brokers::connect` promises.
-const CUT_PATH_FAILS_WITHIN: Duration = Duration::from_secs(4);
+pub(crate) const CUT_PATH_FAILS_WITHIN: Duration = Duration::from_secs(4);
 
 pub(crate) fn key() -> BrokerKey {
     BrokerKey { cluster: "C".into(), address: ADDRESS.into() }
+}
+
+fn identity() -> Identity {
+    Identity { key: key(), name: NAME.into(), id: "0", acting: false, timeout_ms: 120_000 }
 }
 
 /// Opens a node's connection for probes.
@@ -37,6 +42,7 @@ pub(crate) async fn connect(from: &SimPort, address: SocketAddr) -> io::Result<B
 /// Dropping it kills the process.
 pub(crate) struct DefaultBroker {
     pub(crate) is_frozen: watch::Sender<bool>,
+    process: Process,
     _tasks: Vec<AbortOnDropHandle<()>>,
 }
 
@@ -55,7 +61,22 @@ impl DefaultBroker {
         network.listen(HOST_ID, LISTENER, None);
         let listening = host.spawn(process.clone().listen());
         let registering = nodes.into_iter().map(|node| host.spawn(process.clone().keep_registered(node)));
-        Self { is_frozen, _tasks: registering.chain([listening]).map(AbortOnDropHandle::new).collect() }
+        let _tasks = registering.chain([listening]).map(AbortOnDropHandle::new).collect();
+        Self { is_frozen, process, _tasks }
+    }
+
+    /// Ends the process, and unregisters it at a node.
+    pub(crate) fn stop(self, host: &Host, node: NodeId) -> AbortOnDropHandle<()> {
+        let process = self.process;
+        AbortOnDropHandle::new(host.spawn(async move {
+            loop {
+                if let Ok(mut client) = process.connect(node).await {
+                    let request = identity().unregister(&mut client);
+                    drop(client.call(&request).await);
+                }
+                sleep(Duration::from_secs(1)).await;
+            }
+        }))
     }
 }
 
@@ -89,16 +110,16 @@ impl Process {
         }
     }
 
+    async fn connect(&self, node: NodeId) -> io::Result<RemotingClient> {
+        Ok(RemotingClient::new(self.network.connect(HOST_ID, self.clock, &client_address(node), None).await?))
+    }
+
     async fn register_on_one_connection(&mut self, node: NodeId) -> io::Result<()> {
-        let identity =
-            Identity { key: key(), name: "default".into(), id: "0", acting: false, timeout_ms: 120_000 };
         let version = Version { counter: 1_000, ..Version::default() };
-        let mut client = RemotingClient::new(
-            self.network.connect(HOST_ID, self.clock, &client_address(node), None).await?,
-        );
+        let mut client = self.connect(node).await?;
         loop {
             self.until_awake().await;
-            let request = identity.register(&mut client, version, Extent::Full);
+            let request = identity().register(&mut client, version, Extent::Full);
             client.call(&request).await?;
             sleep(PERIOD).await;
         }

@@ -177,5 +177,12 @@ fn dead_newcomer_is_awaited() {
 #[ignore = "runs many seeds; CI runs it"]
 fn unreachable_is_frozen() {
     let probed = (0..SEEDS_MAX).filter(|seed| Disturbance::of(*seed).is_some());
-    assert_caught_by(Bug::UnreachableIsFrozen, probed, "a running broker was removed");
+    assert_caught_by(Bug::UnreachableIsFrozen, probed, "a running broker was suspended");
+}
+
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn suspension_needs_no_witness() {
+    let probed = (0..SEEDS_MAX).filter(|seed| Disturbance::of(*seed).is_some());
+    assert_caught_by(Bug::SuspensionNeedsNoWitness, probed, "stays suspended");
 }

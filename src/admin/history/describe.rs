@@ -3,7 +3,9 @@
 use crate::admin::api::seconds;
 use crate::namesrv::event_log::describe_conflict;
 use crate::util::phrases::{counted, first_of};
-use storage::command::{Cause, ClusterEvent, Name, PERM_READ, PERM_WRITE, QueueConfig};
+use storage::command::{
+    Cause, ClusterEvent, Name, PERM_READ, PERM_WRITE, QueueConfig, Suspension, SuspensionCause,
+};
 use storage::controller::GroupChange;
 use storage::directives::ALL_GROUPS;
 use storage::outcome::{ConflictKind, Event, PermissionCause, RegistrationSummary, RemovedBy};
@@ -25,9 +27,9 @@ pub(super) fn names(event: &Event) -> (Option<&Name>, Option<&Name>) {
         | Event::DrainChanged { broker, .. }
         | Event::Conflict { broker, .. } => (None, Some(broker)),
         Event::Registration(summary) => (None, Some(&summary.broker)),
+        Event::Cluster(event) => (None, event.process().map(|(broker, _)| broker)),
         Event::ClusterGone { .. }
         | Event::ViewChanged { .. }
-        | Event::Cluster(_)
         | Event::KvChanged { .. }
         | Event::SettingsChanged { .. }
         | Event::UserChanged { .. }
@@ -162,6 +164,19 @@ fn describe_cluster_event(event: &ClusterEvent) -> (&'static str, String) {
             "clusterRestored",
             format!("the cluster was restored or recovered from the state at revision {revision}"),
         ),
+        ClusterEvent::Suspension(Suspension { broker, address, cause, .. }) => {
+            let (kind, what) = match cause {
+                SuspensionCause::Frozen => (
+                    "brokerSuspended",
+                    "suspended: it stopped answering, so producers send elsewhere if they can",
+                ),
+                SuspensionCause::Woken => ("brokerResumed", "resumed: it answers again"),
+                SuspensionCause::Unwitnessed => {
+                    ("brokerResumed", "resumed: no node can tell that it is still frozen")
+                }
+            };
+            (kind, format!("{broker} id 0 at {address} {what}"))
+        }
     }
 }
 

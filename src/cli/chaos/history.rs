@@ -157,10 +157,22 @@ pub(super) struct Freeze {
     /// When it began to register.
     pub(super) started: Micros,
     pub(super) at: Micros,
-    /// The starts of the linearizable lookups that still showed it.
+    /// The starts of the linearizable lookups that still showed it as writable.
     pub(super) shown: Vec<Micros>,
     /// Whether a later one did not.
     pub(super) left: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) waking: Option<Waking>,
+}
+
+/// A frozen broker answered again, without registering.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Waking {
+    pub(super) at: Micros,
+    /// The starts of the linearizable lookups that did not show it as writable yet.
+    pub(super) missed: Vec<Micros>,
+    /// Whether a later one did.
+    pub(super) returned: bool,
 }
 
 /// The state of a controlled group, as a request between `start` and `end` returned it.

@@ -1,6 +1,7 @@
 //! The part of the handle that the task which probes brokers uses.
 
 use super::Liveness;
+use crate::liveness::probe_addresses::probe_address;
 use crate::liveness::{ProbeEnd, ProbeOptions, ProbeTarget, ProbeVerdict, SessionId, SessionsFull, Strength};
 use core::net::IpAddr;
 use std::time::Duration;
@@ -28,7 +29,9 @@ impl Liveness {
     ) -> Result<(), SessionsFull> {
         self.heartbeat(session, broker, strength)?;
         if let Some(targets) = self.driver.probe_targets.get()
-            && let Some(target) = self.driver.tracker.lock().freezes.offer(session, peer, broker, table)
+            && let Some(address) =
+                probe_address(&broker.address, peer, |ip| self.driver.own_addresses.contains(ip))
+            && let Some(target) = self.driver.tracker.lock().freezes.offer(session, address, broker, table)
         {
             // If the receiver is gone, the node is stopping.
             let _ = targets.send(target);
@@ -41,9 +44,14 @@ impl Liveness {
         self.driver.with(|tracker| tracker.begin_probe(target, table))
     }
 
-    /// Judges an unanswered probe, and ends the session of a frozen broker.
-    pub(crate) fn judge_probe(&self, target: &ProbeTarget, has_new_connection: bool) -> ProbeVerdict {
-        self.driver.with(|tracker| tracker.judge_probe(target, has_new_connection))
+    /// Judges an unanswered probe.
+    pub(crate) fn judge_probe(
+        &self,
+        target: &ProbeTarget,
+        has_new_connection: bool,
+        table: &RouteInfo,
+    ) -> ProbeVerdict {
+        self.driver.with(|tracker| tracker.judge_probe(target, has_new_connection, table))
     }
 
     /// Ends a probe, and returns the time until the next one.

@@ -228,7 +228,7 @@ impl World {
         for change in changes {
             match change {
                 Change::RemoveBrokers(removal) => self.propose(removal.brokers),
-                guard => self.commit(&[guard]),
+                other => self.commit(&[other]),
             }
         }
     }
@@ -296,7 +296,7 @@ impl World {
         let mut any = false;
         for &from in running {
             for (to, message) in self.tracker(from).poll() {
-                assert!(!matches!(message, Message::Report(_)) || self.nodes[&from].leadership.1 == Some(to));
+                assert!(message.report().is_none() || self.nodes[&from].leadership.1 == Some(to));
                 any = true;
                 self.deliver(from, to, &message);
             }

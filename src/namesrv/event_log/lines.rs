@@ -3,7 +3,7 @@
 use super::conflicts::{ConflictCounters, describe_conflict};
 use raft::AppliedEntry;
 use raft::WarnLimits;
-use storage::command::{Cause, Origin};
+use storage::command::{Cause, ClusterEvent, Origin, Suspension, SuspensionCause};
 use storage::controller::GroupChange;
 use storage::outcome::{Event, PermissionCause, RemovedBy};
 
@@ -140,6 +140,12 @@ fn log_other(revision: u64, event: &Event, leading: bool) {
         }
         Event::ViewChanged { name, size } => {
             log_at!(leading, revision, %name, deleted = size.is_none(), "address view changed")
+        }
+        Event::Cluster(event) => {
+            if let ClusterEvent::Suspension(Suspension { broker, address, cause, .. }) = &**event {
+                let suspended = *cause == SuspensionCause::Frozen;
+                log_at!(leading, revision, %broker, %address, suspended, ?cause, "broker suspension changed");
+            }
         }
         Event::GroupChanged { broker, change } => log_group_change(revision, broker, change, leading),
         Event::EvictionGuardChanged { active } => log_eviction_guard(revision, *active, leading),

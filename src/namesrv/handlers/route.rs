@@ -1,9 +1,10 @@
 //! Route lookups (105), and the rules for what a route contains: the zone filter, acting masters,
-//! overrides and the order configuration.
+//! overrides, suspensions and the order configuration.
 
 use super::replies::not_ready;
 use super::{ReadContext, View};
 use crate::namesrv::route_cache::{Form, Fragment, Lookup, RouteCache};
+use crate::namesrv::suspensions::{Offer, closed, diverts};
 use crate::namesrv::zones::{Visibility, Zone};
 use crate::remoting::protocol::body::{ORDER_TOPIC_NAMESPACE, RouteEntry, RouteExtras, encode_route};
 use crate::remoting::protocol::{GetRoute, JsonStyle, Reply, remarks};
@@ -78,10 +79,7 @@ impl RouteCache {
         let form = Form { style: style_of(ask), view: view.map(|view| view.number) };
         let encode_fragment = |id| {
             let entry = table.queue_data(id).and_then(|queue_data| entry(table, queue_data, view, true));
-            entry.map_or_else(Fragment::default, |entry| Fragment {
-                encoded: entry.encode(form.style),
-                visibility: Visibility::of(&entry),
-            })
+            entry.map_or_else(Fragment::default, |entry| fragment(entry, form.style))
         };
         let lookup = Lookup {
             table,
@@ -98,6 +96,13 @@ impl RouteCache {
     }
 }
 
+fn fragment(entry: RouteEntry<'_>, style: JsonStyle) -> Fragment {
+    let (encoded, visibility, offer) = (entry.encode(style), Visibility::of(&entry), entry.offer());
+    let closed = (offer == Offer::LastResort)
+        .then(|| Box::new(RouteEntry { queues: closed(entry.queues), ..entry }.encode(style)));
+    Fragment { encoded, visibility, offer, closed }
+}
+
 /// Encodes a topic's route. Returns `None` if the topic is unknown.
 #[must_use]
 pub fn route(table: &RouteInfo, ask: &GetRoute<'_>) -> Option<Bytes> {
@@ -107,13 +112,21 @@ pub fn route(table: &RouteInfo, ask: &GetRoute<'_>) -> Option<Bytes> {
 fn route_in(table: &RouteInfo, ask: &GetRoute<'_>, view: Option<View<'_>>) -> Option<Bytes> {
     let topic = ask.topic?;
     let zone = ask.zone.map(Zone::new);
-    let entries: Vec<RouteEntry<'_>> = table
+    let mut entries: Vec<RouteEntry<'_>> = table
         .topic_row(topic)?
         .queues()
         .filter_map(|queue_data| entry(table, queue_data, view, may_show_acting_master(topic)))
         .filter(|entry| zone.as_ref().is_none_or(|zone| Visibility::of(entry).includes(zone)))
         .collect();
-    Some(encode_route(&entries, extras(table, topic), style_of(ask)))
+    let extras = extras(table, topic);
+    if table.has_suspensions()
+        && diverts(extras.static_mappings.is_some(), entries.iter().map(RouteEntry::offer))
+    {
+        for entry in entries.iter_mut().filter(|entry| entry.offer() == Offer::LastResort) {
+            entry.queues = closed(entry.queues);
+        }
+    }
+    Some(encode_route(&entries, extras, style_of(ask)))
 }
 
 fn style_of(ask: &GetRoute<'_>) -> JsonStyle {

@@ -10,6 +10,7 @@ pub(crate) enum Mark {
     NoMaster,
     AddressClash,
     Held,
+    Frozen,
     Overdue,
     SingleCopy,
     WriteWiped,
@@ -43,11 +44,12 @@ pub(crate) struct MarkInfo {
 }
 
 impl Mark {
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 12] = [
         Self::Lost,
         Self::NoMaster,
         Self::AddressClash,
         Self::Held,
+        Self::Frozen,
         Self::Overdue,
         Self::SingleCopy,
         Self::WriteWiped,
@@ -68,6 +70,7 @@ impl Mark {
             Self::NoMaster => "no master",
             Self::AddressClash => "address clash in a view",
             Self::Held => "held by the eviction guard",
+            Self::Frozen => "frozen",
             Self::Overdue => "heartbeat overdue",
             Self::SingleCopy => "one copy left, sends may be refused",
             Self::WriteWiped => "write permission wiped",
@@ -83,7 +86,7 @@ impl Mark {
         let (level, phrase) = match self {
             Self::NoMaster => (Level::Bad, "without a master"),
             Self::AddressClash => (Level::Bad, "with an address clash"),
-            Self::Lost | Self::Held => (Level::Bad, self.text()),
+            Self::Lost | Self::Held | Self::Frozen => (Level::Bad, self.text()),
             Self::Overdue => (Level::Warn, "overdue"),
             Self::SingleCopy => (Level::Warn, "with one copy left"),
             Self::WriteWiped => (Level::Warn, "without write permission"),
@@ -105,6 +108,9 @@ impl Mark {
                 "A view maps a process to another's address, so its clients get the registered one."
             }
             Self::Held => "A process seems dead, but the mass eviction guard keeps it in the routes.",
+            Self::Frozen => {
+                "The master answers nothing. Until it does, producers send elsewhere if they can."
+            }
             Self::Overdue => "A process is late with its heartbeat, and will be removed at its timeout.",
             Self::SingleCopy => {
                 "Only the master has the messages. It refuses sends if its settings require a slave."

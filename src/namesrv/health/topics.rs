@@ -1,11 +1,12 @@
 //! Which topics producers can send to.
 
 use super::{has_master, is_wiped};
+use crate::namesrv::suspensions::Offer;
 use crate::util::phrases::{counted, first_of};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::RouteInfo;
-use storage::command::{Name, PERM_WRITE, QueueConfig};
+use storage::command::{Name, QueueConfig};
 use storage::route_info::TopicRow;
 
 /// The number of names in a [`TopicSample`].
@@ -22,11 +23,9 @@ const SYSTEM_TOPICS: [&str; 7] = [
     "CHECKPOINT_TOPIC",
 ];
 
-/// Returns whether producers send to these registered queues.
+/// Returns whether producers send to these registered queues, if only as a last resort.
 pub(crate) fn accepts_writes(table: &RouteInfo, broker: &str, queues: QueueConfig) -> bool {
-    queues.write > 0
-        && table.served_queues(broker, queues).perm & PERM_WRITE != 0
-        && has_master(table, broker)
+    Offer::of(table, broker, queues) != Offer::Nothing
 }
 
 /// Returns whether a topic has a queue that producers send to.
@@ -69,7 +68,8 @@ pub(crate) fn stranded_zones(
         .collect();
     let affected: BTreeSet<&String> =
         zones.iter().filter(|(name, _)| is_closed(name)).map(|(_, z)| z).collect();
-    let is_open = |broker: &Name, queues| !is_closed(broker) && accepts_writes(table, broker, queues);
+    let is_open =
+        |broker: &Name, queues| !is_closed(broker) && Offer::of(table, broker, queues) == Offer::Writable;
     let stranded = |zone: &String| {
         let is_local = |broker: &Name| zones.get(broker) == Some(zone);
         let topics = table.topics_without(|broker, queues| is_local(broker) && is_open(broker, queues));

@@ -12,6 +12,7 @@ pub(crate) use request::{Operation, Verb, is_dry_run};
 pub(crate) use view_spec::ViewSpec;
 
 use super::health::{self, Observations, TopicClass, TopicSample};
+use super::suspensions::Offer;
 use super::view_clashes::respelled;
 use crate::limits::REMOVALS_MAX;
 use crate::remoting::protocol::body::ORDER_TOPIC_NAMESPACE;
@@ -352,10 +353,12 @@ impl Planner<'_> {
         let table = self.table;
         let topics: TopicSample = table
             .topics_without(|broker, queues| {
-                !closed.contains(broker) && health::accepts_writes(table, broker, queues)
+                !closed.contains(broker) && Offer::of(table, broker, queues) == Offer::Writable
             })
             .filter(|topic| {
-                health::is_writable(table, *topic) && TopicClass::of(table, topic.name) == TopicClass::User
+                topic.queues().any(|(broker, queues)| {
+                    closed.contains(broker) && health::accepts_writes(table, broker, *queues)
+                }) && TopicClass::of(table, topic.name) == TopicClass::User
             })
             .map(|topic| topic.name)
             .collect();

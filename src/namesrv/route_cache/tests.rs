@@ -5,10 +5,11 @@ use crate::remoting::protocol::GetRoute;
 use proptest::prelude::*;
 use storage::LogId;
 use storage::command::{
-    Basis, Cause, Change, Command, DataVersion, DeleteTopic, Origin, PutKv, QueueConfig, Registration,
-    Removal, RemoveBrokers, SetWritePermission, TopicConfig, UpdateSettings,
+    Basis, Cause, Change, ClusterEvent, Command, DataVersion, DeleteTopic, Origin, PutKv, QueueConfig,
+    Registration, Removal, RemoveBrokers, SetWritePermission, StaticTopicInfo, Suspension, SuspensionCause,
+    TopicConfig, UpdateSettings,
 };
-use storage::overrides::{AddressView, SetAddressView};
+use storage::overrides::{AddressView, SetAddressView, SetDrain};
 use storage::route_info::Prepared;
 use storage::testing::snapshots::reloaded;
 
@@ -61,6 +62,19 @@ fn set_view(name: &str, broker: Option<u8>) -> Change {
     Change::SetAddressView(Box::new(SetAddressView { name: name.into(), view }))
 }
 
+fn drain(broker: u8, drained: bool) -> Change {
+    Change::SetDrain(SetDrain { broker: format!("b{broker}").into(), drained })
+}
+
+/// [`apply`] fills in the incarnation.
+fn suspend(broker: u8, is_frozen: bool) -> Change {
+    let cause = if is_frozen { SuspensionCause::Frozen } else { SuspensionCause::Woken };
+    let (broker, address) = (format!("b{broker}").into(), format!("10.0.{broker}.0:10911").into());
+    let suspension =
+        Suspension { broker, address, incarnation: Position::default(), decided_in_term: None, cause };
+    ClusterEvent::Suspension(suspension).into_change()
+}
+
 /// Returns a topic's route for every kind of client.
 fn all_routes(cache: &RouteCache, table: &RouteInfo, topic: &str) -> Vec<Option<Bytes>> {
     let views =
@@ -83,6 +97,8 @@ fn change() -> impl Strategy<Value = Change> {
             .prop_map(|(broker, id, topics, queues, counter)| register(broker, id, topics, queues, counter)),
         2 => (broker.clone(), 0i64..2).prop_map(|(broker, id)| unregister(broker, id)),
         2 => ("[xy]", prop::option::of(broker.clone())).prop_map(|(name, broker)| set_view(&name, broker)),
+        4 => (broker.clone(), prop::bool::weighted(0.7)).prop_map(|(broker, is_frozen)| suspend(broker, is_frozen)),
+        1 => (broker.clone(), any::<bool>()).prop_map(|(broker, drained)| drain(broker, drained)),
         1 => (0usize..4).prop_map(|n| Change::DeleteTopic(DeleteTopic { topic: TOPICS[n].into(), cluster: None })),
         1 => (broker, any::<bool>()).prop_map(|(broker, writable)| Change::SetWritePermission(SetWritePermission {
             broker: format!("b{broker}").into(),
@@ -99,7 +115,13 @@ fn change() -> impl Strategy<Value = Change> {
     ]
 }
 
-fn apply(table: &mut RouteInfo, index: u64, change: Change) {
+fn apply(table: &mut RouteInfo, index: u64, mut change: Change) {
+    if let Change::RecordClusterEvent(event) = &mut change
+        && let ClusterEvent::Suspension(asked) = &mut **event
+        && let Some(live) = table.registered_at(&asked.broker, &asked.address)
+    {
+        asked.incarnation = live.incarnation;
+    }
     let command = match table.prepare(Command { origin: Origin::default(), change }) {
         Prepared::Propose(command) | Prepared::Completed(command) => command,
         Prepared::Done(_) => return,
@@ -243,4 +265,76 @@ fn invented_zones_displace_no_fragment() {
         cache.route(&table, &GetRoute { zone: Some(&zone), ..ask("t0", JsonStyle::Old) }, None).unwrap();
     }
     assert_eq!(cache.misses.get(), 1);
+}
+
+/// Masters `b0` in the east and `b1` in the west, after `changes`.
+fn two_masters(changes: impl IntoIterator<Item = Change>) -> RouteInfo {
+    let mut table = table_with_views();
+    for (index, change) in (5..).zip([register(1, 0, 0b0011, 4, 2)].into_iter().chain(changes)) {
+        apply(&mut table, index, change);
+    }
+    table
+}
+
+/// Returns the permissions in a route, which must be the same with and without the cache.
+fn permissions(table: &RouteInfo, topic: &str, zone: Option<&str>) -> Vec<i64> {
+    let ask = GetRoute { zone, ..ask(topic, JsonStyle::Old) };
+    let body = route(table, &ask).unwrap();
+    assert_eq!(RouteCache::new(1 << 20).route(table, &ask, None).unwrap(), body);
+    let text = String::from_utf8_lossy(&body);
+    text.split("\"perm\":").skip(1).map(|rest| rest[..1].parse().unwrap()).collect()
+}
+
+#[test]
+fn suspended_master_is_closed_only_if_the_answer_has_another_writable_queue() {
+    let table = two_masters([suspend(0, true)]);
+    assert_eq!(permissions(&table, "t0", None), [4, 6]);
+    assert_eq!(permissions(&table, "t2", None), [6], "only it has the topic");
+    assert_eq!(permissions(&table, "t0", Some("east")), [6], "the other is in another zone");
+    let same_zone = two_masters([register(1, 0, 0b0011, 4, 1), suspend(0, true)]);
+    assert_eq!(permissions(&same_zone, "t0", Some("east")), [4, 6]);
+
+    let wipe = Change::SetWritePermission(SetWritePermission { broker: "b1".into(), writable: false });
+    for (other, changes, expected) in [
+        ("is suspended", vec![suspend(1, true)], [6, 6]),
+        ("is drained", vec![drain(1, true)], [6, 4]),
+        ("is wiped", vec![wipe], [6, 4]),
+        ("has no write queue", vec![register(1, 0, 0b0011, 0, 3)], [6, 6]),
+        ("has only a slave", vec![register(1, 1, 0b0011, 4, 2), unregister(1, 0)], [6, 6]),
+    ] {
+        let table = two_masters(changes.into_iter().chain([suspend(0, true)]));
+        assert_eq!(permissions(&table, "t0", None), expected, "the other {other}");
+    }
+    let drained_last_resort = two_masters([suspend(0, true), drain(0, true)]);
+    assert_eq!(permissions(&drained_last_resort, "t2", None), [4]);
+}
+
+#[test]
+fn static_topic_ignores_a_suspension() {
+    let Change::RegisterBroker(mut registration) = register(1, 0, 0b0011, 4, 3) else { unreachable!() };
+    let info = StaticTopicInfo {
+        topic: Some("t0".into()),
+        broker: Some("b1".into()),
+        total_queues: 8,
+        epoch: 1,
+        scope: None,
+        dirty: false,
+        current_ids: None,
+    };
+    registration.static_infos.push(("t0".into(), info));
+    let table = two_masters([Change::RegisterBroker(registration), suspend(0, true)]);
+    assert_eq!([permissions(&table, "t0", None), permissions(&table, "t1", None)], [[6, 6], [4, 6]]);
+}
+
+#[test]
+fn routes_after_a_suspension_are_those_before_it() {
+    let (cache, mut table) = (RouteCache::new(1 << 20), two_masters([]));
+    let mut seen = Vec::new();
+    for (index, change) in (10..).zip([suspend(0, true), suspend(0, false), suspend(0, false)]) {
+        // A route is kept whole from its second lookup on.
+        all_routes(&cache, &table, "t0");
+        seen.push(all_routes(&cache, &table, "t0"));
+        apply(&mut table, index, change);
+    }
+    assert!(seen[0] != seen[1] && seen[0] == seen[2]);
 }

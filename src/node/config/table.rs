@@ -144,11 +144,11 @@ const GENERAL: &[Setting] = &[
     ),
     Setting::number(
         Group::DeadHosts,
-        crate::node::options::PROBE_TIMEOUT_KEY,
+        crate::node::added_settings::PROBE_TIMEOUT_KEY,
         |c| Slot::Digits(c.node.probe_timeout_mut()),
         (0, 3_600),
         "seconds",
-        "a broker that accepts connections but answers nothing for this long is removed; 0: brokers are not probed",
+        "a master that accepts connections but answers nothing for this long is suspended; 0: brokers are not probed",
     ),
     Setting::switch(
         Group::Guard,

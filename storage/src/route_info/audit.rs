@@ -65,7 +65,8 @@ impl RouteInfo {
             match event {
                 // Topics get their own records.
                 Event::BrokerRegistered { .. } if !is_arrival(event, events) => continue,
-                Event::MinBrokerIdChanged { .. } | Event::Cluster(_) => continue,
+                Event::MinBrokerIdChanged { .. } => continue,
+                Event::Cluster(event) if event.process().is_none() => continue,
                 _ if is_topic_event(event) => {
                     topics += 1;
                     if topics > TOPIC_RECORDS_PER_COMMAND_MAX {

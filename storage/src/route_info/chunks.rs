@@ -94,6 +94,8 @@ pub(super) enum Record {
     CompactTopic(Name, Position, Vec<u32>),
     /// A directive for a broker name. Since version 7.
     Directive((Name, Directive), Given),
+    /// A broker name whose master is suspended, and the origin of the suspension. Since version 8.
+    Suspension(Name, Origin),
 }
 
 /// The name of a record in error messages.
@@ -150,7 +152,8 @@ impl Record {
             Self::History(_) => 20,
             Self::GroupNotes(..) => 21,
             Self::Directive(..) => 22,
-            Self::End { .. } => 23,
+            Self::Suspension(..) => 23,
+            Self::End { .. } => 24,
         }
     }
 }
@@ -242,7 +245,8 @@ impl RouteInfo {
             .chain(self.views.iter().map(|(name, view)| Record::AddressView(name.clone(), view.clone())))
             .chain(self.history.iter().cloned().map(Record::History))
             .chain(self.group_notes().map(|(name, notes)| Record::GroupNotes(name.clone(), notes.clone())))
-            .chain(self.directives.iter().map(|(key, given)| Record::Directive(key.clone(), given.clone())));
+            .chain(self.directives.iter().map(|(key, given)| Record::Directive(key.clone(), given.clone())))
+            .chain(self.suspensions.iter().map(|(name, by)| Record::Suspension(name.clone(), by.clone())));
         before_topics.chain(self.topic_records()).chain(after_topics.map(encode_record))
     }
 }

@@ -183,6 +183,9 @@ impl RouteInfo {
             tables.push(("overrides".into(), self.hash_overrides()));
             tables.push(("history".into(), hash_records(self.history.iter())));
         }
+        if !self.suspensions.is_empty() {
+            tables.push(("suspensions".into(), self.hash_suspensions()));
+        }
         let mut total = Hasher::new();
         total.number(u64::from(HASH_FORMAT));
         for (name, hash) in &tables {
@@ -315,6 +318,15 @@ impl RouteInfo {
         }
         for entry in &self.views {
             h.bytes(&crate::format::encode("address view", &entry).unwrap_or_default());
+        }
+        h.finish()
+    }
+
+    fn hash_suspensions(&self) -> u128 {
+        let mut h = Hasher::new();
+        for (broker, origin) in &self.suspensions {
+            h.text(broker);
+            h.origin(origin);
         }
         h.finish()
     }

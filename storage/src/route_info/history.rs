@@ -4,8 +4,8 @@
 
 use super::audit::{is_arrival, is_topic_event};
 use super::{AuditRecord, RouteInfo, Section};
-use crate::command::{Change, ClusterEvent, Command, Registration};
-use crate::outcome::{Event, Outcome, RegistrationSummary};
+use crate::command::{Change, Command, Registration};
+use crate::outcome::{Event, RegistrationSummary};
 use crate::{ClusterVersion, Position};
 
 /// A broker's registration or removal that changes more topics than this gets no record per topic.
@@ -97,35 +97,6 @@ impl RouteInfo {
         for event in summary.into_iter().chain(events.iter().filter(|event| !is_omitted(event)).cloned()) {
             self.history.push(AuditRecord { at, origin: command.origin.clone(), event });
         }
-    }
-
-    /// Returns whether the history lacks this event. Any leader may report the current term and members, so
-    /// repeated reports are dropped.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_new_cluster_event(&self, event: &ClusterEvent) -> bool {
-        let last = self.history_section(Section::Cluster).rev().find_map(|record| match &record.event {
-            Event::Cluster(last) if std::mem::discriminant(&**last) == std::mem::discriminant(event) => {
-                Some(last)
-            }
-            _ => None,
-        });
-        match (event, last.map(|last| &**last)) {
-            (
-                ClusterEvent::LeaderElected { term, .. },
-                Some(ClusterEvent::LeaderElected { term: last, .. }),
-            ) => term > last,
-            (ClusterEvent::MembersChanged { .. }, Some(last)) => event != last,
-            _ => true,
-        }
-    }
-
-    pub(super) fn record_cluster_event(&self, event: &ClusterEvent, events: &mut Vec<Event>) -> Outcome {
-        let changed = self.is_new_cluster_event(event);
-        if changed {
-            events.push(Event::Cluster(Box::new(event.clone())));
-        }
-        Outcome::Done { changed }
     }
 }
 

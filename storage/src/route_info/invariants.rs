@@ -112,6 +112,9 @@ impl RouteInfo {
         if let Some((name, _)) = self.controlled.iter().find(|(_, group)| !group.is_consistent()) {
             return Err(format!("controlled group {name:?} has an invalid master, SyncStateSet or epoch"));
         }
+        if self.suspended_masters().count() != self.suspensions.len() {
+            return Err("a broker name without a master has a suspension".into());
+        }
         if self.audit.len() > AUDIT_RECORDS_MAX || self.deleted.len() > DELETED_TOPICS_MAX {
             return Err("the history or the list of deleted topics exceeds its limit".into());
         }

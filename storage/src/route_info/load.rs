@@ -269,6 +269,7 @@ impl Loader {
                 .is_some_and(|group| std::mem::replace(&mut Arc::make_mut(group).notes, notes).is_empty()),
             Record::Drain(broker, origin) => append(&mut state.drains, broker, origin),
             Record::Directive(key, given) => append(&mut state.directives, key, given),
+            Record::Suspension(broker, origin) => append(&mut state.suspensions, broker, origin),
             Record::AddressView(name, view) => append(&mut state.views, name, view),
             Record::History(record) => state.history.push(record),
             Record::User(key, user) => append(&mut state.users, key, user),

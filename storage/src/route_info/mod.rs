@@ -13,6 +13,7 @@
 //! - `topic_changes`: recently changed topics, so that only those are compared again;
 //! - `remove`: broker removals, one or hundreds at a time;
 //! - `controller`: the controller's decisions, and their effect on routes;
+//! - `cluster_events`, `suspensions`: what the nodes establish on their own;
 //! - `topics`, `permissions`, `kv`, `eviction_guard`, `operations`, `users`, `overrides`: the other changes;
 //! - `topic_table`, `topic_leaf`, `sorted_names`, `queue_data`: how topics are stored;
 //! - `topic_row`, `topic`: how they are read;
@@ -26,6 +27,7 @@
 mod audit;
 mod body_digests;
 mod chunks;
+mod cluster_events;
 mod cluster_version;
 mod conflicts;
 mod controller;
@@ -53,6 +55,7 @@ mod ring;
 mod sections;
 mod size;
 mod sorted_names;
+mod suspensions;
 mod tables;
 #[cfg(test)]
 mod tests;
@@ -150,7 +153,7 @@ impl RouteInfo {
             Change::SetDrain(set) => self.set_drain(position, set, &command.origin, events),
             Change::SetDirective(set) => self.set_directive(position, set, &command.origin, events),
             Change::SetAddressView(set) => self.set_address_view(position, set, events),
-            Change::RecordClusterEvent(event) => self.record_cluster_event(event, events),
+            Change::RecordClusterEvent(event) => self.apply_cluster_event(at, event, &command.origin, events),
             Change::SetUser(set) => self.set_user(set, events),
             Change::RetireNode(retire) => self.retire_node(*retire),
             Change::AcknowledgeAlert(alert) => self.acknowledge_alert(alert),

@@ -117,7 +117,12 @@ impl RouteInfo {
         let live = BrokerLiveInfo { incarnation: at, broker: broker.clone(), ..plan.live.clone() };
         let after = broker_bytes(&key, &live);
         let before = match self.live.get_mut(&key) {
-            Some(present) => broker_bytes(&key, &std::mem::replace(present, live)),
+            Some(present) => {
+                let former = std::mem::replace(present, live);
+                let bytes = broker_bytes(&key, &former);
+                self.resume_registered(at, &key.address, former, events);
+                bytes
+            }
             None => {
                 self.live.insert(key, live);
                 0

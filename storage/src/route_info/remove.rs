@@ -68,9 +68,12 @@ impl RouteInfo {
         events.push(removed_event(key, live, cause));
     }
 
-    /// Removes a broker from the live table and the filter servers.
+    /// Removes a broker from the live table, the suspensions and the filter servers.
     pub(super) fn forget_live(&mut self, key: &BrokerKey) {
-        let live = self.live.remove(key).map_or(0, |live| broker_bytes(key, &live));
+        let live = self.live.remove(key).map_or(0, |live| {
+            self.forget_suspension(&live);
+            broker_bytes(key, &live)
+        });
         let filters = self.filter_servers.remove(key).map_or(0, |list| names_bytes(&list));
         self.count_bytes(live + filters, 0);
     }

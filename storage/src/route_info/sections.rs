@@ -17,7 +17,7 @@ pub enum Section {
     Cluster,
     /// Removed brokers.
     Removals,
-    /// Registrations, conflicts and the controller's decisions.
+    /// Registrations, conflicts, suspensions and the controller's decisions.
     Brokers,
     /// New, changed and deleted topics.
     Topics,
@@ -38,7 +38,8 @@ impl Section {
             Event::GroupChanged { change, .. } if matches!(**change, GroupChange::Directed { .. }) => {
                 Self::Admin
             }
-            Event::Cluster(_) | Event::EvictionGuardChanged { .. } => Self::Cluster,
+            Event::Cluster(event) => event.section(),
+            Event::EvictionGuardChanged { .. } => Self::Cluster,
             Event::BrokerRemoved { .. } | Event::NameGone { .. } => Self::Removals,
             Event::BrokerRegistered { .. }
             | Event::Registration(_)

@@ -152,6 +152,8 @@ pub struct RouteInfo {
     pub(super) controlled: OrdMap<Name, Arc<ControlledGroup>>,
     /// Drained broker name → who drained it and when.
     pub(super) drains: OrdMap<Name, Origin>,
+    /// Broker name → which node suspended its master and when.
+    pub(super) suspensions: OrdMap<Name, Origin>,
     /// By broker name.
     pub(super) directives: OrdMap<(Name, Directive), Given>,
     /// Address views by name.
@@ -247,7 +249,7 @@ impl RouteInfo {
     }
 
     /// Returns the position of the last command that changed route data other than a topic's own queues and
-    /// static mappings: broker addresses, zones, flags, filter servers, overrides, settings or the
+    /// static mappings: broker addresses, zones, flags, filter servers, overrides, suspensions, settings or the
     /// ORDER_TOPIC_CONFIG namespace.
     ///
     /// An encoded route stays valid as long as this and [`super::TopicRow::version`] are unchanged.

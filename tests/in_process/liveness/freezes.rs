@@ -1,16 +1,21 @@
 //! Probes of brokers, over real sockets and in real time.
 
-use super::{assert_stays, gone, registered, removals, until};
-use crate::client::{Broker, Client, bytes_of};
-use crate::nodes::Node;
+use super::{registered, removals, until};
+use crate::client::{Broker, Client, bytes_of, request};
+use crate::nodes::{Node, assert_hashes_agree, cluster_with, upgrade_next};
+use raft_namesrv::test_kit;
 use raft_namesrv::wire::RemotingCommand;
+use raft_namesrv::wire::codes::request::GET_ROUTEINFO_BY_TOPIC;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use storage::command::Cause;
+use storage::ClusterVersion;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::{Duration, sleep};
+
+/// The topic that every broker here has.
+const SHARED: &str = "shared";
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum State {
@@ -34,7 +39,9 @@ struct Listening {
 impl Listening {
     async fn on(host: &str, name: &str) -> Self {
         let listener = TcpListener::bind((host, 0)).await.unwrap();
-        let broker = Broker { address: listener.local_addr().unwrap().to_string(), ..Broker::new(name, 2) };
+        let mut broker =
+            Broker { address: listener.local_addr().unwrap().to_string(), ..Broker::new(name, 2) };
+        broker.topics[1].0 = SHARED.into();
         let (state, states) = watch::channel(State::Running);
         let answers = Arc::<AtomicUsize>::default();
         let counter = Arc::clone(&answers);
@@ -95,8 +102,29 @@ async fn probing_for(seconds: &str) -> Node {
         .await
 }
 
+/// Returns the brokers to which producers send the topic that all of them have.
+async fn writable(node: &Node) -> Vec<String> {
+    let route = Client::connect_when_listening(node.address()).await.route(SHARED).await.unwrap_or_default();
+    let queues = route["queueDatas"].as_array().into_iter().flatten();
+    queues
+        .filter(|queues| queues["perm"] == 6)
+        .map(|queues| queues["brokerName"].as_str().unwrap().into())
+        .collect()
+}
+
+async fn until_writable(nodes: &[Node], expected: &[&str]) {
+    for node in nodes {
+        until(&format!("only {expected:?} are writable"), async || writable(node).await == expected).await;
+    }
+}
+
+async fn route_bytes(node: &Node, topic: &str) -> bytes::Bytes {
+    let lookup = request(GET_ROUTEINFO_BY_TOPIC, &[("topic", topic)]);
+    Client::connect(node.address()).await.done(&lookup).await.body
+}
+
 #[tokio::test]
-async fn of_the_brokers_on_a_connection_only_the_frozen_one_leaves_and_it_returns() {
+async fn of_the_brokers_on_a_connection_only_the_frozen_one_is_suspended_until_it_answers() {
     let nodes = [probing_for("3").await];
     let mut connection = Client::connect(nodes[0].address()).await;
     let mut others = Vec::new();
@@ -106,15 +134,50 @@ async fn of_the_brokers_on_a_connection_only_the_frozen_one_leaves_and_it_return
         others.push(other);
     }
     let frozen = Listening::on("127.0.0.1", "frozen").await;
+    frozen.register_and_become(&mut connection, State::Running).await;
+    let own_topic = &frozen.broker.topics[0].0;
+    let before = [route_bytes(&nodes[0], SHARED).await, route_bytes(&nodes[0], own_topic).await];
     for _ in 0..2 {
+        frozen.state.send_replace(State::Frozen);
+        until_writable(&nodes, &["BehindFirewall", "SlowAndOutOfFiles"]).await;
+        assert_eq!(route_bytes(&nodes[0], own_topic).await, before[1], "no other broker has this topic");
+        // It does not register again.
+        frozen.state.send_replace(State::Running);
+        until("its route is as before", async || route_bytes(&nodes[0], SHARED).await == before[0]).await;
+    }
+    assert_eq!(removals(&nodes[0], &frozen.broker), []);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn suspensions_start_once_all_members_are_upgraded_and_end_without_a_witness() {
+    let mut nodes = cluster_with(3, |config| {
+        config.known_version = ClusterVersion::SEVENTH;
+        config.shown_settings.insert("brokerProbeTimeoutSeconds", "2".into());
+    })
+    .await;
+    let (frozen, other) =
+        (Listening::on("127.0.0.1", "frozen").await, Listening::on("127.0.0.1", "other").await);
+    let mut connections = Vec::new();
+    for upgraded in 0..=3 {
+        // Connected to one node, so that its count tells when all that know the broker find it frozen.
+        let mut connection = registered(&nodes[0], &other.broker).await;
         frozen.register_and_become(&mut connection, State::Frozen).await;
-        gone(&nodes, &frozen.broker).await;
+        connections.push(connection);
+        if upgraded < 3 {
+            until("the node finds it frozen", async || test_kit::brokers_answering(&nodes[0].running) == 1)
+                .await;
+            assert_hashes_agree(&nodes).await;
+            until_writable(&nodes, &["frozen", "other"]).await;
+            upgrade_next(&mut nodes).await;
+        }
     }
-    let causes = removals(&nodes[0], &frozen.broker);
-    assert!(matches!(causes[..], [Cause::Expired { idle_ms: 3_000.. }, Cause::Expired { .. }]), "{causes:?}");
-    for other in others {
-        assert_stays(&nodes, &other.broker).await;
-    }
+    until_writable(&nodes, &["other"]).await;
+    assert_hashes_agree(&nodes).await;
+    let witness = nodes.remove(0).stop().await;
+    until_writable(&nodes, &["frozen", "other"]).await;
+    nodes.push(witness.start().await);
+    until_writable(&nodes, &["frozen", "other"]).await;
+    assert_eq!(removals(&nodes[0], &frozen.broker), []);
 }
 
 #[tokio::test]

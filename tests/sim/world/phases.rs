@@ -120,7 +120,7 @@ impl World {
         if is_restored(seed) {
             self.restore(seed, &backup, limit)?;
         } else if let Some(disturbance) = Disturbance::of(seed) {
-            self.freeze_a_broker(seed, disturbance)?;
+            self.freeze_a_broker(seed, disturbance, limit)?;
         }
         // The controlled groups would count toward the guard's share.
         if self.guarded && !has_controller(seed) {

@@ -58,6 +58,9 @@ pub(super) fn check(history: &History) -> Verdict {
     if !history.freezes.is_empty() {
         rules.push(("a frozen broker leaves", progress::frozen_brokers_leave(history)));
     }
+    if history.freezes.iter().any(|freeze| freeze.waking.is_some()) {
+        rules.push(("a woken broker returns", progress::woken_brokers_return(history)));
+    }
     let mut omissions = Vec::new();
     if history.run.attached {
         omissions.push(

@@ -174,7 +174,7 @@ pub(super) fn dead_brokers_leave(history: &History) -> Finding {
     finding
 }
 
-/// Checks that a frozen broker leaves the routes long before its own timeout.
+/// Checks that a frozen broker leaves the writable ones long before its own timeout.
 pub(super) fn frozen_brokers_leave(history: &History) -> Finding {
     let mut finding = Finding::default();
     let calm = Disturbances::of(history);
@@ -186,8 +186,27 @@ pub(super) fn frozen_brokers_leave(history: &History) -> Finding {
         };
         let shown: Vec<_> = freeze.shown.iter().copied().take_while(is_known).collect();
         finding.exercised += usize::from(freeze.left);
-        let summary = format!("the frozen broker {} stayed in the routes", freeze.address);
+        let summary = format!("the frozen broker {} stayed writable", freeze.address);
         judge(&mut finding, &calm, &shown, &summary, format!("{:.4} s: it freezes", seconds(freeze.at)));
+    }
+    finding
+}
+
+/// Checks that a broker is writable again after it has woken, whatever happened to the nodes meanwhile.
+pub(super) fn woken_brokers_return(history: &History) -> Finding {
+    let mut finding = Finding::default();
+    let calm = Disturbances::of(history);
+    for freeze in &history.freezes {
+        let Some(waking) = &freeze.waking else { continue };
+        finding.exercised += usize::from(waking.returned);
+        let summary = format!("the woken broker {} did not become writable", freeze.address);
+        judge(
+            &mut finding,
+            &calm,
+            &waking.missed,
+            &summary,
+            format!("{:.4} s: it wakes", seconds(waking.at)),
+        );
     }
     finding
 }

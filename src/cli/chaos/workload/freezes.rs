@@ -1,20 +1,21 @@
-//! Brokers that answer probes and then freeze, one after another. They have Java's timeout of 120 s, so only probes
-//! remove them in time. Each has its own topics, which no other rule looks at.
+//! Brokers that answer probes, freeze and wake, one after another. They have Java's timeout of 120 s and register only
+//! once, so only probes can tell. Each shares its topic with one other master, and no other rule looks at those.
 
 use super::session::{RunContext, TIMEOUT};
-use crate::cli::chaos::history::{Freeze, Record};
+use crate::cli::chaos::history::{Freeze, Micros, Record, Waking};
 use crate::cli::client::Client;
 use crate::remoting::broker_requests::{BrokerHeader, TopicTable};
 use crate::remoting::wire::codes::{request, result};
 use crate::remoting::wire::{Decoder, FLAG_RESPONSE, RemotingCommand, Serialization, encode};
 use bytes::BytesMut;
-use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{StreamExt, stream};
+use serde_json::Value;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::command::DataVersion;
+use storage::command::{DataVersion, PERM_WRITE};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, sleep, timeout};
@@ -40,7 +41,7 @@ impl Freezes {
         Self { task: AbortOnDropHandle::new(tokio::spawn(run(context, healed.clone()))), healed }
     }
 
-    /// Returns once a broker has left, or has had the time to do so without a fault.
+    /// Returns once a broker has been suspended, or has had the time to do so without a fault.
     pub(super) async fn settle(self) {
         self.healed.cancel();
         drop(self.task.await);
@@ -65,7 +66,7 @@ async fn run(context: Arc<RunContext>, healed: CancellationToken) {
     context.recorder.problem(problem.to_owned());
 }
 
-/// Returns whether the broker left the routes, or `None` if it did not get to freeze.
+/// Returns whether the broker stopped being writable, or `None` if it did not get to freeze.
 async fn round(context: &RunContext, number: u32, stop: &CancellationToken) -> Option<bool> {
     let started = context.recorder.now();
     // Connections to any loopback address come from this one.
@@ -73,33 +74,56 @@ async fn round(context: &RunContext, number: u32, stop: &CancellationToken) -> O
     let address = port.local_addr().ok()?.to_string();
     let name = format!("{}-frozen-{number}", context.name);
     let broker = BrokerHeader { cluster: name.clone(), name: name.clone(), address: address.clone(), id: 0 };
+    // Routes divert producers only if they have a choice. No node probes a broker that registers a host name.
+    let other = BrokerHeader {
+        name: format!("{name}-other"),
+        address: format!("{name}.invalid:1"),
+        ..broker.clone()
+    };
     let topics =
         TopicTable::new(DataVersion::default(), [(name.clone(), 1), (format!("{name}-constant"), 1)]);
     let at_all = async |command: RemotingCommand| {
         join_all(context.addresses.iter().map(|node| call(node, command.clone()))).await
     };
 
+    let to_other = at_all(other.register(&other.address, &topics)).await;
     let connections = at_all(broker.register(&address, &topics)).await;
     let mut has_left = None;
-    if connections.iter().all(|reply| matches!(reply, Some((_, result::SUCCESS))))
-        && let Ok(_still_open) = timeout(PROBED_WITHIN, answer_nodes(&port, connections.len())).await
+    if connections
+        .iter()
+        .chain(&to_other)
+        .all(|reply| matches!(reply, Some((_, reply)) if reply.code == result::SUCCESS))
+        && let Ok(probed) = timeout(PROBED_WITHIN, answer_nodes(&port, connections.len())).await
     {
-        let mut freeze =
-            Freeze { address, started, at: context.recorder.now(), shown: Vec::new(), left: false };
-        stop.run_until_cancelled(watch(context, &name, &mut freeze)).await;
-        has_left = Some(freeze.left);
-        context.recorder.record(&Record::Freeze(freeze));
+        let (at, mut shown) = (context.recorder.now(), Vec::new());
+        let left = stop.run_until_cancelled(watch(context, &name, false, &mut shown)).await == Some(true);
+        let waking = if left { Some(wake(context, &name, port, probed).await) } else { None };
+        has_left = Some(left);
+        context.recorder.record(&Record::Freeze(Freeze { address, started, at, shown, left, waking }));
     }
     at_all(broker.unregister()).await;
+    at_all(other.unregister()).await;
     has_left
 }
 
-/// Returns the connection and the result code.
-async fn call(node: &str, command: RemotingCommand) -> Option<(Client, i32)> {
+/// Answers the probes that have been waiting, and all later ones, until the broker is writable again.
+async fn wake(context: &RunContext, name: &str, port: TcpListener, probed: Vec<TcpStream>) -> Waking {
+    let (at, mut missed) = (context.recorder.now(), Vec::new());
+    let accepted = stream::unfold(port, async |port| Some((port.accept().await.ok()?.0, port)));
+    let answering = stream::iter(probed)
+        .chain(accepted)
+        .for_each_concurrent(None, async |mut stream| while answer(&mut stream).await.is_some() {});
+    let _answering = AbortOnDropHandle::new(tokio::spawn(answering));
+    let returned = watch(context, name, true, &mut missed).await;
+    Waking { at, missed, returned }
+}
+
+/// Returns the connection and the response.
+async fn call(node: &str, command: RemotingCommand) -> Option<(Client, RemotingCommand)> {
     let mut client = Client::connect(node, TIMEOUT).await.ok()?;
     let command = client.numbered(command);
-    let code = client.call(&command).await.ok()?.code;
-    Some((client, code))
+    let response = client.call(&command).await.ok()?;
+    Some((client, response))
 }
 
 /// Answers until that many nodes have each read an answer, and returns their connections.
@@ -119,6 +143,12 @@ async fn answer_nodes(port: &TcpListener, nodes: usize) -> Vec<TcpStream> {
 
 /// Returns when a second probe shows that the node has read the answer to its first.
 async fn answer_once(mut stream: TcpStream) -> Option<TcpStream> {
+    answer(&mut stream).await?;
+    stream.peek(&mut [0]).await.ok().filter(|count| *count > 0).map(|_| stream)
+}
+
+/// Answers one probe. A node sends the next one only after that.
+async fn answer(stream: &mut TcpStream) -> Option<()> {
     let (mut decoder, mut bytes) = (Decoder::for_client(), BytesMut::new());
     let probe = loop {
         stream.read_buf(&mut bytes).await.ok().filter(|count| *count > 0)?;
@@ -129,25 +159,35 @@ async fn answer_once(mut stream: TcpStream) -> Option<TcpStream> {
     let answer =
         RemotingCommand { flag: FLAG_RESPONSE, ..RemotingCommand::request(result::SUCCESS, probe.opaque) };
     encode(&answer.head(), &answer.body, Serialization::Json, &mut bytes);
-    stream.write_all(&bytes).await.ok()?;
-    stream.read_u8().await.ok().map(|_| stream)
+    stream.write_all(&bytes).await.ok()
 }
 
-async fn watch(context: &RunContext, topic: &str, freeze: &mut Freeze) {
+/// Looks up the topic of a broker's name until the broker's writability is as `wanted`, and returns whether it came to
+/// that. Adds the starts of the lookups before that to `otherwise`.
+async fn watch(context: &RunContext, name: &str, wanted: bool, otherwise: &mut Vec<Micros>) -> bool {
     let lookup = RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC, 0)
-        .with("topic", topic)
+        .with("topic", name)
+        .with("acceptStandardJsonOnly", "true")
         .with("__READ_MODE", "linearizable");
     let end = Instant::now() + WATCHED_FOR;
     for node in context.addresses.iter().cycle().take_while(|_| Instant::now() < end) {
         let start = context.recorder.now();
-        match call(node, lookup.clone()).await {
-            Some((_, result::SUCCESS)) => freeze.shown.push(start),
-            Some((_, result::TOPIC_NOT_EXIST)) => {
-                freeze.left = true;
-                return;
-            }
-            _ => {}
+        match call(node, lookup.clone()).await.and_then(|(_, response)| is_writable(&response, name)) {
+            Some(is_writable) if is_writable == wanted => return true,
+            Some(_) => otherwise.push(start),
+            None => {}
         }
         sleep(LOOKUP_PERIOD).await;
     }
+    false
+}
+
+/// Returns `None` if the lookup has failed.
+fn is_writable(response: &RemotingCommand, broker: &str) -> Option<bool> {
+    if response.code == result::TOPIC_NOT_EXIST {
+        return Some(false);
+    }
+    let route: Value = serde_json::from_slice(&response.body).ok()?;
+    let mut own = route.get("queueDatas")?.as_array()?.iter().filter(|queues| queues["brokerName"] == broker);
+    Some(own.any(|queues| queues["perm"].as_i64().is_some_and(|perm| perm & i64::from(PERM_WRITE) != 0)))
 }

@@ -290,7 +290,7 @@ fn snapshot_of_version_7_matches_golden() {
     assert_snapshot("snapshot.chunk.7", &w.table);
 }
 
-fn assert_snapshot(name: &str, table: &RouteInfo) {
+pub(super) fn assert_snapshot(name: &str, table: &RouteInfo) {
     let chunk = table.chunks().next().unwrap().unwrap();
     let stored = unhex(golden(name));
     assert!(!stored.is_empty(), "{name} {}", hex(&chunk));

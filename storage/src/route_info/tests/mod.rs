@@ -15,6 +15,7 @@ mod layout;
 mod overrides;
 mod properties;
 mod sections;
+mod suspensions;
 mod topic_changes;
 mod version_7;
 mod world;

@@ -1,7 +1,7 @@
 //! The rules that bound an outage, and those about what a read must not return.
 
 use super::*;
-use crate::cli::chaos::history::{Freeze, SECOND};
+use crate::cli::chaos::history::{Freeze, SECOND, Waking};
 
 /// The numbers of violations and of doubts.
 fn counts(finding: &Finding) -> (usize, usize) {
@@ -53,8 +53,14 @@ fn dead_broker_must_leave_once_the_cluster_is_calm() {
 fn frozen_broker_must_leave_unless_its_connections_were_lost() {
     let check = |stays: u64, more: &[Record]| {
         let shown = (1..=stays).map(|second| second * SECOND).collect();
-        let freeze =
-            Record::Freeze(Freeze { address: "a".into(), started: 0, at: SECOND, shown, left: true });
+        let freeze = Record::Freeze(Freeze {
+            address: "a".into(),
+            started: 0,
+            at: SECOND,
+            shown,
+            left: true,
+            waking: None,
+        });
         progress::frozen_brokers_leave(&calm(50, |_| vec![], &[&[freeze], more].concat()))
     };
     assert_holds(&check(11, &[]));
@@ -64,6 +70,27 @@ fn frozen_broker_must_leave_unless_its_connections_were_lost() {
         [after(Effect::Down, 500), after(Effect::Paused, 500), after(Effect::Down, 38_000)],
         [0, 1, 1]
     );
+}
+
+#[test]
+fn woken_broker_must_return_even_if_its_connections_were_lost() {
+    let check = |stays: u64, more: &[Record]| {
+        let missed = (2..=stays).map(|second| second * SECOND).collect();
+        let waking = Some(Waking { at: 2 * SECOND, missed, returned: true });
+        let freeze =
+            Freeze { address: "a".into(), started: 0, at: SECOND, shown: vec![], left: true, waking };
+        progress::woken_brokers_return(&calm(50, |_| vec![], &[&[Record::Freeze(freeze)], more].concat()))
+    };
+    assert_holds(&check(3, &[]));
+    assert_eq!([25, 40].map(|stays| counts(&check(stays, &[]))), [(0, 1), (1, 0)]);
+    assert_eq!(check(40, &[fault(1, Effect::Down, 500, 600)]).violated, 1);
+}
+
+#[test]
+fn freeze_that_was_recorded_without_a_waking_is_read() {
+    let line = r#"{"freeze":{"address":"a","started":0,"at":1,"shown":[2],"left":true}}"#;
+    let record: Record = serde_json::from_str(line).unwrap();
+    assert_holds(&progress::frozen_brokers_leave(&calm(50, |_| vec![], &[record])));
 }
 
 #[test]

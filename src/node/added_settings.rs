@@ -1,0 +1,34 @@
+//! The node settings that came after [`NodeConfig`] was released. That struct and its parts are public and
+//! exhaustive, so these settings are kept as text in [`NodeConfig::shown_settings`], and parsed here at startup.
+
+use super::NodeConfig;
+use super::config::POD_NAME_KEY;
+use std::time::Duration;
+
+pub(super) const PROBE_TIMEOUT_KEY: &str = "brokerProbeTimeoutSeconds";
+const PROBE_TIMEOUT_SECONDS: u32 = 10;
+
+#[derive(Debug, Clone)]
+pub(crate) struct AddedSettings {
+    /// How long a probed broker may stay silent, or `None` if probing is off.
+    pub(crate) probe_timeout: Option<Duration>,
+    pub(crate) is_pod: bool,
+}
+
+impl AddedSettings {
+    pub(crate) fn of(config: &NodeConfig) -> Self {
+        let text = |key| config.shown_settings.get(key);
+        let seconds =
+            text(PROBE_TIMEOUT_KEY).and_then(|text| text.parse().ok()).unwrap_or(PROBE_TIMEOUT_SECONDS);
+        Self {
+            probe_timeout: (seconds > 0).then(|| Duration::from_secs(seconds.into())),
+            is_pod: text(POD_NAME_KEY).is_some_and(|name| !name.is_empty()),
+        }
+    }
+}
+
+impl NodeConfig {
+    pub(super) fn probe_timeout_mut(&mut self) -> &mut String {
+        self.shown_settings.entry(PROBE_TIMEOUT_KEY).or_insert_with(|| PROBE_TIMEOUT_SECONDS.to_string())
+    }
+}

@@ -1,0 +1,102 @@
+//! What the nodes establish on their own. All types here are stored.
+//!
+//! [`Change`] and [`Event`] are public and exhaustive, so they cannot take another variant. New commands and new
+//! events are variants of [`ClusterEvent`] instead: as a `Change` it is a request to make the event happen, and as
+//! an `Event` it has happened.
+
+use crate::command::Name;
+use crate::outcome::Event;
+use crate::route_info::Section;
+use crate::{Change, ClusterVersion, Position};
+use serde::{Deserialize, Serialize};
+
+/// An event of the nameserver cluster, or one that it has observed. New variants go at the end.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum ClusterEvent {
+    /// A node leads in a new term.
+    LeaderElected { node: u64, term: u64 },
+    /// The membership has changed. The ids are sorted.
+    MembersChanged { voters: Vec<u64>, learners: Vec<u64> },
+    /// A node was drained of its clients, or accepts them again.
+    NodeDrained { node: u64, drained: bool },
+    /// `restore` or `recover` created this cluster from another one's state at this revision.
+    Restored { revision: u64 },
+    /// A master's suspension starts or ends.
+    Suspension(Suspension),
+}
+
+/// The start or the end of a suspension, during which routes keep producers away from a frozen master.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Suspension {
+    pub broker: Name,
+    pub address: Name,
+    /// The command applies only to this registration of the master.
+    pub incarnation: Position,
+    /// The command applies only in this term. `None` in the event of a registration.
+    pub decided_in_term: Option<u64>,
+    pub cause: SuspensionCause,
+}
+
+/// Why a suspension starts or ends.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum SuspensionCause {
+    /// It starts: every node that the master is connected to finds it frozen.
+    Frozen,
+    /// It ends: a node has had a sign of life.
+    Woken,
+    /// It ends: no node finds the master frozen anymore.
+    Unwitnessed,
+}
+
+impl ClusterEvent {
+    pub(crate) fn needs_version(&self) -> ClusterVersion {
+        match self {
+            Self::LeaderElected { .. }
+            | Self::MembersChanged { .. }
+            | Self::NodeDrained { .. }
+            | Self::Restored { .. } => ClusterVersion::SIXTH,
+            Self::Suspension(_) => ClusterVersion::EIGHTH,
+        }
+    }
+
+    /// Returns the broker name and the address that the event is about. Such an event can change routes.
+    #[must_use]
+    pub fn process(&self) -> Option<(&Name, &Name)> {
+        match self {
+            Self::LeaderElected { .. }
+            | Self::MembersChanged { .. }
+            | Self::NodeDrained { .. }
+            | Self::Restored { .. } => None,
+            Self::Suspension(Suspension { broker, address, .. }) => Some((broker, address)),
+        }
+    }
+
+    pub(crate) fn section(&self) -> Section {
+        if self.process().is_some() { Section::Brokers } else { Section::Cluster }
+    }
+
+    pub(crate) fn for_each_name(&mut self, visit: &mut dyn FnMut(&mut Name)) {
+        match self {
+            Self::LeaderElected { .. }
+            | Self::MembersChanged { .. }
+            | Self::NodeDrained { .. }
+            | Self::Restored { .. } => {}
+            Self::Suspension(Suspension { broker, address, .. }) => {
+                [broker, address].into_iter().for_each(visit);
+            }
+        }
+    }
+
+    /// Returns the command that makes this event happen.
+    #[must_use]
+    pub fn into_change(self) -> Change {
+        Change::RecordClusterEvent(Box::new(self))
+    }
+
+    pub(crate) fn into_event(self) -> Event {
+        Event::Cluster(Box::new(self))
+    }
+}

@@ -2,9 +2,10 @@
 //! exhaustive, so these settings are kept as text in [`NodeConfig::shown_settings`], and parsed here at startup.
 
 use super::NodeConfig;
-use super::config::POD_NAME_KEY;
 use std::time::Duration;
 
+/// The key that marks a node as a StatefulSet pod.
+pub(crate) const POD_NAME_KEY: &str = "podName";
 pub(super) const PROBE_TIMEOUT_KEY: &str = "brokerProbeTimeoutSeconds";
 const PROBE_TIMEOUT_SECONDS: u32 = 10;
 

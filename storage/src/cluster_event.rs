@@ -1,14 +1,12 @@
 //! What the nodes establish on their own. All types here are stored.
 //!
-//! [`Change`] and [`Event`] are public and exhaustive, so they cannot take another variant. New commands and new
+//! `Change` and `Event` are public and exhaustive, so they cannot take another variant. New commands and new
 //! events are variants of [`ClusterEvent`] instead: as a `Change` it is a request to make the event happen, and as
 //! an `Event` it has happened.
 
-use crate::command::Name;
-use crate::outcome::Event;
-use crate::route_info::Section;
-use crate::{Change, ClusterVersion, Position};
+use crate::{ClusterVersion, Position};
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr as Name;
 
 /// An event of the nameserver cluster, or one that it has observed. New variants go at the end.
 #[doc(hidden)]
@@ -74,10 +72,6 @@ impl ClusterEvent {
         }
     }
 
-    pub(crate) fn section(&self) -> Section {
-        if self.process().is_some() { Section::Brokers } else { Section::Cluster }
-    }
-
     pub(crate) fn for_each_name(&mut self, visit: &mut dyn FnMut(&mut Name)) {
         match self {
             Self::LeaderElected { .. }
@@ -88,15 +82,5 @@ impl ClusterEvent {
                 [broker, address].into_iter().for_each(visit);
             }
         }
-    }
-
-    /// Returns the command that makes this event happen.
-    #[must_use]
-    pub fn into_change(self) -> Change {
-        Change::RecordClusterEvent(Box::new(self))
-    }
-
-    pub(crate) fn into_event(self) -> Event {
-        Event::Cluster(Box::new(self))
     }
 }

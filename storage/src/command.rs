@@ -95,6 +95,14 @@ pub enum Change {
     PutKvOfTheNextVersion(PutKv),
 }
 
+impl ClusterEvent {
+    /// Returns the command that makes this event happen.
+    #[must_use]
+    pub fn into_change(self) -> Change {
+        Change::RecordClusterEvent(Box::new(self))
+    }
+}
+
 impl Change {
     /// Returns the lowest cluster version whose log may contain this change.
     ///

@@ -34,6 +34,8 @@ pub(crate) use security::check_unknown;
 pub(crate) use table::settings;
 pub(crate) use value::parse_replicated;
 
+pub(crate) use super::added_settings::POD_NAME_KEY;
+
 use crate::namesrv::handlers::NodeSettings;
 use crate::node::{Listeners, NodeConfig, RunError};
 use crate::remoting::wire::Serialization;
@@ -56,8 +58,6 @@ pub const HTTP_PORT_KEY: &str = "httpListenPort";
 pub const HTTP_ADDRESS_KEY: &str = "advertiseHttpAddress";
 /// The key under which code 319 reports the node id.
 pub const NODE_ID_KEY: &str = "nodeId";
-/// The key that marks a node as a StatefulSet pod.
-pub(crate) const POD_NAME_KEY: &str = "podName";
 /// The key under which code 319 reports the peer port.
 const PEER_PORT_KEY: &str = "peerListenPort";
 /// Brokers register every 30 s, but an operator may first have to point them at the new addresses.

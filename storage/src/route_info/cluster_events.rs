@@ -47,7 +47,7 @@ impl RouteInfo {
             }
             self.change_suspension(at.position(), asked, origin);
         }
-        events.push(event.clone().into_event());
+        events.push(Event::Cluster(Box::new(event.clone())));
         Outcome::Done { changed: true }
     }
 }

@@ -38,8 +38,8 @@ impl Section {
             Event::GroupChanged { change, .. } if matches!(**change, GroupChange::Directed { .. }) => {
                 Self::Admin
             }
-            Event::Cluster(event) => event.section(),
-            Event::EvictionGuardChanged { .. } => Self::Cluster,
+            Event::Cluster(event) if event.process().is_some() => Self::Brokers,
+            Event::Cluster(_) | Event::EvictionGuardChanged { .. } => Self::Cluster,
             Event::BrokerRemoved { .. } | Event::NameGone { .. } => Self::Removals,
             Event::BrokerRegistered { .. }
             | Event::Registration(_)

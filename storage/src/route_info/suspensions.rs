@@ -77,7 +77,7 @@ impl RouteInfo {
                 decided_in_term: None,
                 cause: SuspensionCause::Woken,
             };
-            events.push(ClusterEvent::Suspension(ended).into_event());
+            events.push(Event::Cluster(Box::new(ClusterEvent::Suspension(ended))));
         }
     }
 }

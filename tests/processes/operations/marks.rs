@@ -12,7 +12,7 @@ fn has_mark(marked: &Value, broker: &str, mark: &str) -> bool {
 }
 
 /// Asserts that all four commands show a mark, by its name in JSON and by its `text` otherwise.
-fn assert_marked(node: &Node, broker: &str, topic: &str, mark: &str, text: &str) {
+pub(super) fn assert_marked(node: &Node, broker: &str, topic: &str, mark: &str, text: &str) {
     let is_shown = |stdout: &str| stdout.lines().any(|line| line.contains(broker) && line.contains(text));
     eventually(node, "brokers --json", |list| has_mark(&list.json(), broker, mark));
     eventually(node, &format!("route {topic} --json"), |route| {

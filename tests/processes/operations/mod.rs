@@ -5,6 +5,7 @@ mod discovery;
 mod drain_wait;
 mod drains;
 mod foreign;
+mod frozen;
 mod guesses;
 mod history;
 mod marks;

@@ -95,7 +95,7 @@ interop: ## real brokers, Java and Go clients and mqadmin around three nodes
 	scripts/interop.sh --release $(JAVA_RELEASE)
 	scripts/interop.sh --release $(JAVA_RELEASE) --address-server
 	scripts/interop.sh --release $(JAVA_RELEASE) --secure
-	scripts/interop.sh --release $(JAVA_RELEASE) --frozen 1
+	scripts/interop.sh --release $(JAVA_RELEASE) --frozen 1 --pauses 15
 
 .PHONY: install-test
 install-test: ## cargo install from a path and from git, and the tarball

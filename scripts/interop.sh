@@ -3,7 +3,7 @@
 # slave acts for a master that is killed; the leader is killed while messages flow, and hangs; two of three nodes die;
 # all nodes are restarted; a broker of 4.9.7 comes and goes.
 #   scripts/interop.sh [--release 5.5.0|5.3.3] [--header json|rocketmq] [--nameserver ours|java] [--keep]
-#                      [--acting-master | --address-server | --secure | --operations | --frozen ROUNDS]
+#                      [--acting-master | --address-server | --secure | --operations | --frozen ROUNDS [--pauses 15,60]]
 # --release     which RocketMQ is started
 # --header      the header serialization that brokers and Java clients use
 # --nameserver  java: three of Java's own nameservers, to see that the checks are right
@@ -11,7 +11,8 @@
 # --address-server  instead: a broker and clients that know only /rocketmq/nsaddr, while a node is replaced
 # --secure      instead: Java with TLS and Go without, all signing, while the certificate is replaced; forged requests
 # --operations  instead: a drain under a running producer, and address views for a client behind forwarded ports; needs root
-# --frozen      instead: a master freezes under a producer; prints how long it stays routed and sends fail
+# --frozen      instead: masters pause under clients of these nameservers and of Java's; prints what that costs each side
+# --pauses      the lengths of those pauses, in seconds; each is repeated ROUNDS times
 # --keep        leave the working folder, with all logs
 # Needs JDK 17, Maven and Go (scripts/install-build-deps.sh interop). BIN names the server's binary (default: the
 # release build). The last line is 'N passed, N failed'; the exit code is 1 if any failed.
@@ -24,6 +25,7 @@ nameserver=ours
 keep=no
 parts=all
 rounds=1
+pauses=15,60
 arguments=("$@")
 while [ $# -gt 0 ]; do
   case "$1" in
@@ -36,6 +38,7 @@ while [ $# -gt 0 ]; do
     --secure) parts=secure ;;
     --operations) parts=operations ;;
     --frozen) parts=frozen rounds=${2:?}; shift ;;
+    --pauses) pauses=${2:?}; shift ;;
     --keep) keep=yes ;;
     *) die "unknown argument $1; see --help" ;;
   esac
@@ -43,6 +46,7 @@ while [ $# -gt 0 ]; do
 done
 [[ "$nameserver" =~ ^(ours|java)$ ]] || die "--nameserver is ours or java"
 [[ "$rounds" =~ ^[1-9][0-9]*$ ]] || die "--frozen takes a number of rounds"
+[[ "$pauses" =~ ^[1-8][0-9](,[1-8][0-9])*$ ]] || die "--pauses takes numbers of seconds from 10 to 89, such as 15,60"
 [[ "$header" =~ ^(json|rocketmq)$ ]] || die "--header is json or rocketmq"
 
 . "$repository/scripts/lib/interop-processes.sh"

@@ -1,61 +1,61 @@
 # shellcheck shell=bash disable=SC2034,SC2154  # variables of interop.sh
-# Sourced by interop.sh: one of two masters freezes under a producer. All have RocketMQ's default timing.
+# Sourced by interop.sh: masters pause under clients with default settings. The brokers also register with one of Java's
+# nameservers, which has clients of its own, so each pause hits both sides.
 
-# routed_by COUNT: that many nameservers route the topic to the broker that freezes.
-routed_by() {
-  local one route count=0
-  for one in "${address[@]}"; do
-    route=$("$BIN" route frozen --addr "$one") || return 1
-    [[ "$route" != *broker-a* ]] || count=$((count + 1))
+# Sets $java_address.
+start_java_side() {
+  local nameserver=java base_port
+  # Node 4 listens three ports above the base.
+  base_port=$(($(free_base) - 3))
+  java_address=127.0.0.1:$((base_port + 3))
+  start_nameserver 4
+}
+
+# create_on BROKER LAYOUT: a topic for each side.
+create_on() {
+  local side
+  for side in java own; do
+    soon admin success updateTopic -t "$2-$side" -b "$(broker_address "$1-0")" -r 4 -w 4 || return 1
   done
-  [ "$count" = "$1" ]
 }
 
-# The producer takes turns among 8 queues, so it has used them all since that time, without a failure.
-sends_succeed_since() {
-  awk -v since="$1" '$1 == "failed" { good = 0 } $1 == "sent" && $2 > since { good++ } END { exit good < 40 }' "$work/frozen.out"
+start_pause_clients() {
+  local layout topics=() classpath=$classpath
+  for layout in lone slave two; do topics+=("$layout-java=$java_address" "$layout-own=$addresses"); done
+  fetch_jars 4.9.7
+  spawn clustering run_java clustering interop.PauseClients clustering "${topics[@]}"
+  # A broadcasting consumer of 4.x forgets its place in a queue that leaves the route.
+  classpath=$work/classes:$(cat "$work/classpath-4.9.7")
+  spawn broadcasting run_java broadcasting interop.PauseClients broadcasting "${topics[@]}"
 }
 
-# A message id starts with its broker's IP address and port.
-sends_to_broker_since() {
-  awk -v since="$1" -v id="$(printf '7F000001%08X' "${broker_port[broker-a-0]}")" \
-    '$1 == "sent" && $2 > since && index($4, id) == 1 { found = 1 } END { exit !found }' "$work/frozen.out"
+pause_masters() {
+  local suspends=()
+  [ "$nameserver" = java ] || suspends=(--suspends)
+  # shellcheck disable=SC2086  # a list of numbers
+  python3 -B "$interop/pauses.py" --work "$work" --nodes "${address[@]}" --rounds "$rounds" --pauses ${pauses//,/ } \
+    --masters "${pids[lone-0]}" "${pids[mirrored-0]}" "${suspends[@]}" >"$work/figures"
 }
-
-signal_broker() { kill -s "$1" "${pids[broker-a-0]}"; }
 
 check_frozen() {
-  local name round frozen left limit=150
-  binary
-  for name in broker-a broker-b; do start_broker "$name" 0 "$addresses" registerNameServerPeriod=30000; done
-  for name in broker-a broker-b; do
-    await_broker "$name-0"
-    check "$name has a topic" soon admin success updateTopic -t frozen -b "$(broker_address "$name-0")" -r 4 -w 4
+  local broker java_address brokers=(lone-0 mirrored-0 mirrored-1 running-0)
+  start_java_side
+  for broker in "${brokers[@]}"; do
+    start_broker "${broker%-*}" "${broker##*-}" "$addresses;$java_address" registerNameServerPeriod=30000
   done
-  check '  every node routes it to broker-b' eventually 70 each_node broker-b topicRoute -t frozen
-  check '  and to broker-a' eventually 70 routed_by 3
-  spawn frozen run_java frozen interop.Pulse "$addresses" frozen sync
-  if [ "$nameserver" = ours ]; then
-    limit=30
-    check 'a producer sends' eventually 90 sends_succeed_since 0
-    signal_broker STOP && sleep 4 && signal_broker CONT
-    check '  also after one master has paused for 4 s' eventually 60 sends_succeed_since "$(now_ms)"
-    check '  which did not remove it' never_removed broker-a
-  fi
-  for round in $(seq "$rounds"); do
-    check "round $round: the producer uses that master" eventually 90 sends_to_broker_since "$(now_ms)"
-    go_on
-    # The last round ended at a poll of the routes. This spreads the freezes evenly between two polls.
-    [ "$rounds" = 1 ] || sleep $((30 * (2 * round - 1) / (2 * rounds)))
-    frozen=$(now_ms)
-    signal_broker STOP
-    check "  it freezes, and leaves the routes within $limit s" eventually "$limit" routed_by 0
-    left=$(now_ms)
-    check '  sends succeed again' eventually 90 sends_succeed_since "$left"
-    awk -v frozen="$frozen" -v left="$left" '$1 == "failed" { last = $2 }
-      END { printf "out of the routes after %.1f s; sends failed for %.1f s\n", (left - frozen) / 1000, (last - frozen) / 1000 }' "$work/frozen.out"
-    signal_broker CONT
-    check '  it wakes, and returns' eventually 70 routed_by 3
-  done
-  [ "$nameserver" = java ] || check 'the history has the reason' prints 'stopped answering' "$BIN" why broker-a --addr "${address[0]}"
+  for broker in "${brokers[@]}"; do await_broker "$broker"; done
+  check 'a topic is on a lone master' create_on lone lone
+  check 'one is on a master with a slave' create_on mirrored slave
+  check 'one is on the lone master' create_on lone two
+  check '  and on another' create_on running two
+  check 'every node routes them' eventually 70 each_node running topicRoute -t two-own
+  check '  and knows the slave' eventually 70 each_node 'mirrored +1 ' clusterList
+  go_on
+  start_pause_clients
+  check "masters pause for $pauses s: the routes follow, and every message is delivered" pause_masters
+  cat "$work/figures"
+  [ "$nameserver" = ours ] || return 0
+  check 'the history has the suspension' prints 'suspended: it stopped answering' "$BIN" why lone --addr "${address[0]}"
+  check '  and its end' prints 'resumed: ' "$BIN" why lone --addr "${address[0]}"
+  check '  and no removal' never_removed lone
 }

@@ -95,6 +95,8 @@ pub(super) struct Freezes {
     verdicts: BTreeMap<BrokerKey, Verdict>,
     /// The masters that the table shows as suspended, each with whether it has given a sign of life since.
     suspended: BTreeMap<BrokerKey, bool>,
+    /// The version of the table that `suspended` is from.
+    brokers_version: Position,
     can_suspend: bool,
     was_full: bool,
 }
@@ -198,9 +200,20 @@ impl Freezes {
         }
     }
 
-    /// Returns whether this target's probe is the evidence for a verdict. It is awaited for as long as that holds.
-    pub(super) fn is_witness(&self, target: &ProbeTarget) -> bool {
-        self.verdicts.get(&target.broker).is_some_and(|verdict| verdict.witness == target.session)
+    /// Returns whether this target's probe is the evidence for a verdict that still stands. Voids one that the table
+    /// has overtaken.
+    pub(super) fn upholds(&mut self, target: &ProbeTarget, table: &RouteInfo) -> bool {
+        let Some(verdict) = self.verdict_by(target) else { return false };
+        let stands = self.needs_probes(&target.broker, table)
+            && table.live(&target.broker).is_some_and(|live| live.incarnation == verdict.incarnation);
+        if !stands {
+            self.void_verdict(&target.broker);
+        }
+        stands
+    }
+
+    fn verdict_by(&self, target: &ProbeTarget) -> Option<&Verdict> {
+        self.verdicts.get(&target.broker).filter(|verdict| verdict.witness == target.session)
     }
 
     /// Records a broker's request. After a verdict, the broker is not judged again until it also answers a probe, so
@@ -230,21 +243,18 @@ impl Freezes {
         self.watches.iter_mut().filter(move |(target, _)| target.broker == *broker).map(|(_, watch)| watch)
     }
 
-    /// Voids the verdicts that the table has overtaken: another node may have had a sign of life that this one missed.
+    /// Follows the suspensions. The end of one voids the verdict: another node may have had a sign of life.
     pub(super) fn follow(&mut self, table: &RouteInfo) {
         self.can_suspend = table.can_suspend();
-        let before = std::mem::take(&mut self.suspended);
-        let has_woken = |key: &BrokerKey| before.get(key) == Some(&true);
-        self.suspended = table.suspended_masters().map(|key| (key.clone(), has_woken(&key))).collect();
-        let is_overtaken = |(key, verdict): &(&BrokerKey, &Verdict)| {
-            let was_resumed = before.contains_key(*key) && !self.suspended.contains_key(*key);
-            was_resumed
-                || !self.needs_probes(key, table)
-                || table.live(key).is_none_or(|live| live.incarnation != verdict.incarnation)
-        };
-        let overtaken: Vec<_> =
-            self.verdicts.iter().filter(is_overtaken).map(|(key, _)| key.clone()).collect();
-        overtaken.iter().for_each(|key| self.void_verdict(key));
+        if std::mem::replace(&mut self.brokers_version, table.brokers_version()) == table.brokers_version() {
+            return;
+        }
+        let mut before = std::mem::take(&mut self.suspended);
+        for key in table.suspended_masters() {
+            let has_woken = before.remove(&key).unwrap_or(false);
+            self.suspended.insert(key, has_woken);
+        }
+        before.keys().for_each(|resumed| self.void_verdict(resumed));
     }
 
     /// Returns what the leader must know. Below cluster version 8 that is nothing, since it might not understand.
@@ -263,7 +273,7 @@ impl Freezes {
     pub(super) fn end(&mut self, now: Duration, target: &ProbeTarget, end: ProbeEnd) -> Duration {
         if end != ProbeEnd::Unanswered {
             self.note_sign_of_life(&target.broker);
-        } else if self.is_witness(target) {
+        } else if self.verdict_by(target).is_some() {
             self.void_verdict(&target.broker);
         }
         let Some(watch) = self.watches.get_mut(target) else { return Duration::ZERO };

@@ -43,7 +43,10 @@ pub(crate) fn bytes_of(command: &RemotingCommand) -> Vec<u8> {
 
 impl Client {
     pub(crate) async fn connect(to: SocketAddr) -> Self {
-        let stream = TcpStream::connect(to).await.unwrap();
+        Self::over(TcpStream::connect(to).await.unwrap())
+    }
+
+    pub(crate) fn over(stream: TcpStream) -> Self {
         stream.set_nodelay(true).unwrap();
         Self { stream, decoder: Decoder::for_client(), received: BytesMut::new() }
     }

@@ -205,6 +205,16 @@ fn backup_with_directives_and_a_fixed_address_is_read() {
     assert_eq!(storage::Change::SetAddressView(set.into()).needs_version().0, 7);
 }
 
+#[test]
+fn backup_with_a_suspension_is_read() {
+    let (_, table) =
+        storage::backup::read(&include_bytes!("../processes/data/version-8-suspension.backup")[..]).unwrap();
+    assert_eq!(["broker-a", "broker-b"].map(|name| table.suspension(name).is_some()), [true, false]);
+    let events =
+        table.history_section(Section::Brokers).filter(|record| matches!(record.event, Event::Cluster(_)));
+    assert_eq!(events.count(), 3, "suspended, resumed, and suspended again");
+}
+
 fn assert_fixture_state(table: &RouteInfo, version: u8) {
     for number in 1..=45 {
         let value = table.kv("fixture", &format!("key-{number}"));

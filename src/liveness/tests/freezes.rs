@@ -217,6 +217,16 @@ fn suspended_master_that_is_killed_is_removed_without_becoming_writable() {
 }
 
 #[test]
+fn verdict_does_not_outlast_the_registration_that_it_is_about() {
+    let mut probed = Probed::answering(&[1, 2]);
+    probed.assert_frozen_after(secs(8));
+    probed.world.register(0, secs(120), &[3]);
+    probed.world.kill(3);
+    probed.assert_history_after(secs(3), &[]);
+    assert_eq!(probed.judge(0, true), ProbeVerdict::GiveUp);
+}
+
+#[test]
 fn frozen_slave_is_left_alone() {
     let mut probed = Probed::answering(&NODES);
     let master = Registration::of_master(key(0).cluster, "b0".into(), key(0).address);

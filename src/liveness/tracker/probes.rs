@@ -18,7 +18,7 @@ impl Tracker {
         table: &RouteInfo,
     ) -> ProbeVerdict {
         // A verdict outlasts the session, which this node may close as idle.
-        if self.freezes.is_witness(target) {
+        if self.freezes.upholds(target, table) {
             return ProbeVerdict::Frozen;
         }
         match self.sessions.last_heartbeat(target.session, &target.broker) {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use storage::ClusterVersion;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio::time::{Duration, sleep};
 
@@ -189,6 +189,17 @@ async fn third_host_is_not_called_and_zero_switches_probing_off() {
     let mut connection = registered(&on, &third.broker).await;
     Listening::on("127.0.0.1", "later").await.register_and_become(&mut connection, State::Running).await;
     assert_eq!((third.answers(), unprobed.answers()), (0, 0));
+}
+
+#[tokio::test]
+async fn broker_on_the_nodes_host_is_probed_although_it_connects_from_another_address() {
+    let node = probing_for("2").await;
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.2:0".parse().unwrap()).unwrap();
+    let mut connection = Client::over(socket.connect(node.address()).await.unwrap());
+    let own = Listening::on("127.0.0.1", "own").await;
+    connection.done(&own.broker.register()).await;
+    until("it is probed", async || own.answers() > 0).await;
 }
 
 #[tokio::test]

@@ -14,7 +14,7 @@ import sys
 import time
 from collections import defaultdict
 
-from pulses import events, until
+from pulses import events
 
 # The number of masters that have the topic.
 LAYOUTS = {"lone": 1, "slave": 1, "two": 2}
@@ -26,7 +26,8 @@ POLL_PERIOD_S = 30
 SETTLED_AFTER_S = POLL_PERIOD_S + 20
 # A producer takes turns among at most 8 queues.
 ALL_QUEUES = 24
-DELIVERED_WITHIN_S = 150
+# With any nameserver, a consumer of 5.5.0 can lose a pull in a pause, and takes about 140 s to notice.
+DELIVERED_WITHIN_S = 330
 SUSPENDED_WITHIN_S = 30
 
 
@@ -72,12 +73,12 @@ def all_flow(work, since):
     return True
 
 
-def seconds_until(what, limit, condition):
+def seconds_until(what, limit, condition, step=0.05):
     start = time.time()
     while not condition():
         if time.time() > start + limit:
             sys.exit(f"timed out waiting until {what}")
-        time.sleep(0.05)
+        time.sleep(step)
     return time.time() - start
 
 
@@ -144,7 +145,7 @@ def main():
     parser.add_argument("--suspends", action="store_true", help="the nodes are ours")
     args = parser.parse_args()
 
-    until("messages flow", lambda: all_flow(args.work, 0))
+    seconds_until("messages flow", DELIVERED_WITHIN_S, lambda: all_flow(args.work, 0), step=1)
     origin = events(f"{args.work}/clustering.out", "sent")[0][0] / 1000
     rows, reactions = defaultdict(list), []
     for seconds in args.pauses:
@@ -156,7 +157,7 @@ def main():
             reactions.append(pause(args, seconds))
             woken = time.time()
             time.sleep(SETTLED_AFTER_S)
-            until("messages flow again", lambda woken=woken: all_flow(args.work, woken))
+            seconds_until("messages flow again", DELIVERED_WITHIN_S, lambda woken=woken: all_flow(args.work, woken), step=2)
             for topic, figures in measure(args.work, start, time.time()).items():
                 rows[seconds, topic].append(figures)
     report(rows, reactions)

@@ -266,14 +266,31 @@ preloaded library that sleeps before every `fdatasync`. The five runs are separa
 
 This and the following sections are also measured separately, on two-core virtual machines.
 
-`scripts/interop.sh --frozen 5`, and the same with `--nameserver java`: one of two masters gets `SIGSTOP` while a producer sends to both. Brokers and
-producer are RocketMQ 5.5.0 with its default timing. Sends fail until the producer's next route poll, so the five freezes are spread evenly over its
-period of 30 s. Timers set these figures, and a build ran beside both servers.
+`scripts/interop.sh --frozen 5`: masters get `SIGSTOP` for 15 or 60 s. The brokers register with three of our nodes and with one Java nameserver, and each side
+has its own clients, so every pause hits both. Each topic has a synchronous producer, a clustering consumer and a broadcasting one. The last is RocketMQ 4.9.7, and all
+else is 5.5.0 with its default timing. The five pauses of each length are spread evenly over the clients' 30 s between route polls. Timers set these figures: the
+nodes were a debug build, and a compiler ran beside them.
 
-| server | out of every node's routes after, s | sends failed for, s |
-| --- | ---: | ---: |
-| Java, three nodes | **109** (93.1–120) | **112** (95.5–131) |
-| raft-namesrv, three nodes | **8.7** (8.3–9.8) | **19.1** (9.5–35.2) |
+| pause | the topic is on | server | failed sends | longest delay, clustering, s | longest delay, broadcasting, s |
+| --- | --- | --- | ---: | ---: | ---: |
+| 15 s | a lone master | Java | **4** (4–4) | **1.0** (0.0–1.1) | **0.0** (0.0–26.7) |
+| | | raft-namesrv | **4** (4–4) | **1.1** (0.0–141) | **0.1** (0.0–22.1) |
+| | a master with a slave | Java | **4** (4–4) | **1.0** (1.0–142) | **0.0** (0.0–17.2) |
+| | | raft-namesrv | **4** (4–4) | **101** (1.0–142) | **0.1** (0.0–23.2) |
+| | two masters | Java | **4** (4–4) | **0.8** (0.0–120) | **0.0** (0.0–24.1) |
+| | | raft-namesrv | **4** (3–4) | **0.0** (0.0–60.1) | **0.0** (0.0–18.1) |
+| 60 s | a lone master | Java | **19** (19–19) | **121** (0.0–141) | **0.1** (0.0–12.1) |
+| | | raft-namesrv | **19** (19–19) | **141** (122–142) | **13.4** (0.0–25.0) |
+| | a master with a slave | Java | **19** (19–19) | **142** (1.4–202) | **8.0** (0.9–60.2) |
+| | | raft-namesrv | **19** (19–19) | **141** (0.1–142) | **2.1** (0.1–19.9) |
+| | two masters | Java | **17** (16–18) | **20.5** (0.0–60.5) | **0.1** (0.0–26.1) |
+| | | raft-namesrv | **8** (5–12) | **20.5** (0.0–60.5) | **0.0** (0.0–0.1) |
+
+Every acknowledged message was delivered on both sides. A failed send takes 3 s. The master was suspended at all nodes after 9.3 s (8.2–10.3), and its route was
+as before 0.19 s (0.07–0.38) after it woke. The suspension helps only where the topic has another master, and only from the producer's next poll on.
+
+After some pauses, a clustering consumer stops reading a few queues for about 140 s. That does not depend on the nameserver: with `--nameserver java`, which puts Java on
+both sides, the medians for a lone master at 60 s were 121 and 142 s, and both ranged from under 2 to 142 s.
 
 Probing 1,000 brokers costs a node 1.3% of a core (1.27–1.41). That is the difference from a node with `brokerProbeTimeoutSeconds=0`, side by side on an idle
 machine, in five windows of 10 s. The brokers were simulated, and answered every probe without TLS.

@@ -10,6 +10,7 @@ use raft_namesrv::wire::RemotingCommand;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use storage::route_info::BrokerKey;
 use tokio::sync::watch;
@@ -51,18 +52,27 @@ struct Process {
     network: Arc<Network>,
     clock: Clock,
     is_frozen: watch::Receiver<bool>,
+    registrations: Arc<AtomicU64>,
 }
 
 impl DefaultBroker {
     pub(crate) fn start(host: &Host, network: &Arc<Network>, nodes: Vec<NodeId>) -> Self {
         let is_frozen = watch::Sender::new(false);
-        let process =
-            Process { network: Arc::clone(network), clock: host.clock, is_frozen: is_frozen.subscribe() };
+        let process = Process {
+            network: Arc::clone(network),
+            clock: host.clock,
+            is_frozen: is_frozen.subscribe(),
+            registrations: Arc::default(),
+        };
         network.listen(HOST_ID, LISTENER, None);
         let listening = host.spawn(process.clone().listen());
         let registering = nodes.into_iter().map(|node| host.spawn(process.clone().keep_registered(node)));
         let _tasks = registering.chain([listening]).map(AbortOnDropHandle::new).collect();
         Self { is_frozen, process, _tasks }
+    }
+
+    pub(crate) fn registrations(&self) -> u64 {
+        self.process.registrations.load(Ordering::Relaxed)
     }
 
     /// Ends the process, and unregisters it at a node.
@@ -121,6 +131,7 @@ impl Process {
             self.until_awake().await;
             let request = identity().register(&mut client, version, Extent::Full);
             client.call(&request).await?;
+            self.registrations.fetch_add(1, Ordering::Relaxed);
             sleep(PERIOD).await;
         }
     }

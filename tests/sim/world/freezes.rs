@@ -92,6 +92,13 @@ impl World {
             broker.is_frozen.send_replace(false);
             self.await_suspension(false, "after it woke", RESUMED_WITHIN)?;
             self.calm(Duration::from_secs(3))?;
+            // If a registration were due at the waking, that alone would end the next suspension.
+            let before = broker.registrations();
+            self.await_check("after it woke", PERIOD, |_| {
+                (broker.registrations() > before)
+                    .then_some(())
+                    .ok_or("the default broker does not register".into())
+            })?;
             broker.is_frozen.send_replace(true);
             self.await_suspension(true, "after it froze again", SUSPENDED_WITHIN)?;
             let upheaval = Upheaval::ALL[usize::try_from(seed / 7).unwrap() % Upheaval::ALL.len()];

@@ -19,7 +19,7 @@ pub(crate) const CONTROLLER_BODY_BYTES_MAX: usize = 1 << 20;
 pub(crate) const OPERATION_BODY_BYTES_MAX: usize = 1 << 20;
 /// Queues of a static topic on one broker. A route must carry all of them.
 pub(crate) const STATIC_QUEUES_MAX: usize = 32_768;
-/// Topic names in the tallies of all connections, at four bytes each.
+/// Digests of topics in the tallies of all connections, at four bytes each.
 pub(crate) const TALLIED_NAMES_MAX: usize = 16 << 20;
 
 // Liveness

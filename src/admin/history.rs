@@ -227,7 +227,7 @@ impl HistoryView {
             records: records
                 .into_iter()
                 .skip(left_out)
-                .filter_map(|record| RecordView::new(record, &handovers))
+                .filter_map(|record| RecordView::in_table(table, record, &handovers))
                 .collect(),
             left_out,
             since_unix_ms: table.history_start(sections).map(|record| record.origin.unix_ms),
@@ -236,6 +236,22 @@ impl HistoryView {
 }
 
 impl RecordView {
+    /// Like [`RecordView::new`], with the cause of a topic's removal if `table` shows it.
+    pub(crate) fn in_table(
+        table: &RouteInfo,
+        record: &AuditRecord,
+        handovers: &Handovers<'_>,
+    ) -> Option<Self> {
+        let mut view = Self::new(record, handovers)?;
+        // A deletion in one cluster has the same event. Deletions stay on record for longer than their events.
+        if let Event::TopicGone { topic, broker: Some(_) } = &record.event
+            && table.last_deletion(topic).is_none_or(|deleted| deleted < record.at)
+        {
+            view.what.push_str(": its master no longer lists it");
+        }
+        Some(view)
+    }
+
     pub(crate) fn new(record: &AuditRecord, handovers: &Handovers<'_>) -> Option<Self> {
         let (topic, broker) = names(&record.event);
         let (kind, what) = describe(&record.event)?;

@@ -152,7 +152,7 @@ pub(super) fn changes(table: &RouteInfo, query: &ChangesQuery) -> Value {
     let selected = records.into_iter().rev().filter_map(|record| {
         let is_selected = |section: &Section| query.sections.is_empty() || query.sections.contains(section);
         let section = Section::of(&record.event).filter(is_selected)?;
-        Some(SectionedRecord { record: RecordView::new(record, &handovers)?, section })
+        Some(SectionedRecord { record: RecordView::in_table(table, record, &handovers)?, section })
     });
     let found: Vec<_> = selected
         .filter(|SectionedRecord { record, .. }| matches(&[&record.what, &record.kind, &record.peer]))

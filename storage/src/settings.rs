@@ -94,7 +94,7 @@ pub const REPLICATED: [ReplicatedSetting; 12] = [
     flag(
         "deleteTopicWithBrokerRegistration",
         |s| Slot::Flag(&mut s.delete_topic_with_broker_registration),
-        "remove a broker name's topics that its registration does not list",
+        "remove a broker name's topics as soon as one registration does not list them, without waiting for several or keeping those that a send would recreate",
     ),
     flag(
         "enableAllTopicList",

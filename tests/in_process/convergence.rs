@@ -11,7 +11,7 @@ use storage::ClusterVersion;
 use storage::route_info::Section;
 
 /// Acts as a broker with `forceRegister=false` until the node is satisfied. Returns the number of registrations.
-async fn register_while_asked(connection: &mut Client, broker: &Broker) -> usize {
+pub(crate) async fn register_while_asked(connection: &mut Client, broker: &Broker) -> usize {
     for count in 0..5 {
         if connection.done(&broker.query_data_version()).await.field("changed") == Some("false") {
             return count;
@@ -83,7 +83,7 @@ async fn wiped_permission_is_no_mismatch_until_the_master_joins_again() {
 }
 
 /// Sets the write permission of a broker name, as `mqadmin` does.
-fn set_writable(broker: &str, writable: bool) -> RemotingCommand {
+pub(crate) fn set_writable(broker: &str, writable: bool) -> RemotingCommand {
     let code = if writable { code::ADD_WRITE_PERM_OF_BROKER } else { code::WIPE_WRITE_PERM_OF_BROKER };
     request(code, &[("brokerName", broker)])
 }
@@ -128,11 +128,11 @@ async fn wiped_permission_outlasts_its_record_in_the_history() {
 }
 
 /// Returns master `b` with these topics.
-fn listing(names: &str, counter: i64) -> Broker {
+pub(crate) fn listing(names: &str, counter: i64) -> Broker {
     Broker { topics: names.split(' ').map(|name| (name.to_owned(), 4)).collect(), counter, ..at("a:1", 0) }
 }
 
-async fn routed(nodes: &[Node]) -> String {
+pub(crate) async fn routed(nodes: &[Node]) -> String {
     nodes::assert_hashes_agree(nodes).await;
     nodes[0].running.node.table().topic_rows().map(|row| &**row.name).collect::<Vec<_>>().join(" ")
 }

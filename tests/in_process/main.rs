@@ -25,4 +25,5 @@ mod registration;
 mod requests;
 mod shedding;
 mod snapshots;
+mod unlisted_topics;
 mod versions;

@@ -142,7 +142,8 @@ fn describe_registration(summary: &RegistrationSummary) -> (&'static str, String
     if summary.joined {
         ("brokerRegistered", format!("{broker} id {id} at {address} registered in cluster {cluster}{topics}"))
     } else {
-        ("topicsChanged", format!("{broker} id {id} at {address} registered again{topics}"))
+        let cause = if summary.topics_gone > 0 { "; it no longer lists those that were removed" } else { "" };
+        ("topicsChanged", format!("{broker} id {id} at {address} registered again{topics}{cause}"))
     }
 }
 

@@ -50,7 +50,7 @@ impl Cursor {
         for (revision, of_revision) in self.feed.read(table) {
             let wanted = of_revision.iter().filter(|r| subject.as_ref().is_none_or(|s| s.concerns(&r.event)));
             let handovers = Handovers::among(&of_revision);
-            let views = wanted.filter_map(|record| RecordView::new(record, &handovers));
+            let views = wanted.filter_map(|record| RecordView::in_table(table, record, &handovers));
             let fits = |view: &RecordView| {
                 bytes += CHANGE_BYTES + 2 * view.what.len();
                 bytes <= REVISION_BYTES_MAX

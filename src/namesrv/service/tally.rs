@@ -3,25 +3,36 @@
 //! Nothing marks a registration as partial. But every complete round of registrations lists the master's *own
 //! topic*, the one with the broker's name. If such a registration has fewer topics than the table, a *tally*
 //! collects what the connection lists from then on. Topics that it does not see are dropped.
+//!
+//! A master that creates topics on demand is the exception. It may still hold messages of a topic that it has lost,
+//! and only the route brings the next send, which recreates the topic. So its unlisted topics are *kept*.
 
 use crate::remoting::protocol::registration::{PartialRegistration, name_digest};
 use std::sync::Arc;
-use storage::command::Name;
+use storage::command::{Name, QueueConfig};
 use storage::{ClusterVersion, RouteInfo};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use twox_hash::XxHash3_64;
 
 /// The own topic can move between the parts of a split registration, so only three of them enclose a whole round.
 const ROUNDS_NEEDED: u32 = 3;
 
+/// A broker creates a topic on demand if this one has [`PERM_INHERIT`].
+const TEMPLATE_TOPIC: Name = Name::new_static("TBW102");
+const PERM_INHERIT: i32 = 1;
+
 /// The topics that a master has listed in consecutive registrations on one connection.
 #[derive(Debug)]
 pub(super) struct Tally {
-    /// A topic that was set after this revision may be newer than the registrations.
     opened_at: u64,
     /// Sorted digests. A collision can only keep a topic.
     names: Vec<u32>,
+    /// The sorted [`queues_digest`]s of what the table had and the first registration lacked. Anything else in the table
+    /// may be newer than the registrations.
+    suspects: Arc<[u32]>,
     /// The number of registrations that listed the own topic.
     rounds: u32,
+    creates_topics: bool,
     charge: Option<OwnedSemaphorePermit>,
 }
 
@@ -32,6 +43,8 @@ pub(super) struct Count {
     pub(super) tally: Option<Tally>,
     /// The topics to drop, sorted.
     pub(super) unlisted: Vec<Name>,
+    /// The tally has ended, and every topic that this registration lacks is kept.
+    pub(super) keeps_the_rest: bool,
 }
 
 /// Returns whether a master's registration marks a round. An update of only the own topic does not.
@@ -47,36 +60,94 @@ impl Tally {
         names.sort();
         names.dedup();
         names.shrink_to_fit();
+        let broker = &body.registration.broker;
         let tally = Self {
             opened_at: open.map_or_else(|| table.revision().map_or(0, |id| id.index), |open| open.opened_at),
+            suspects: open.map_or_else(|| suspects(table, broker, &names), |open| Arc::clone(&open.suspects)),
             names,
             rounds: open.map_or(0, |open| open.rounds) + u32::from(marks_round(body)),
+            creates_topics: listed_template(table, body)
+                .map_or(open.is_some_and(|open| open.creates_topics), |queues| {
+                    queues.perm & PERM_INHERIT != 0
+                }),
             charge: None,
         };
         if tally.rounds < ROUNDS_NEEDED {
-            return Count { tally: Some(tally), unlisted: Vec::new() };
+            return Count { tally: Some(tally), ..Count::default() };
         }
-        Count { tally: None, unlisted: tally.unlisted(table, body) }
+        tally.end(table, body)
     }
 
-    fn unlisted(&self, table: &RouteInfo, body: &PartialRegistration) -> Vec<Name> {
+    fn end(&self, table: &RouteInfo, body: &PartialRegistration) -> Count {
         let (broker, cluster) = (&body.registration.broker, &body.registration.cluster);
-        let is_unlisted = |topic: &Name| self.names.binary_search(&name_digest(topic)).is_err();
         // A round lists the cluster's topic too. Without it, these may have been batch updates.
-        let is_partial = table.queue(cluster, broker).is_some() && is_unlisted(cluster);
+        let is_partial = table.queue(cluster, broker).is_some() && !is_among(&self.names, cluster);
         if is_partial || table.cluster_version() < ClusterVersion::SEVENTH {
-            return Vec::new();
+            return Count::default();
         }
-        let is_old =
-            |topic: &Name| table.topic_row(topic).is_some_and(|row| row.version.index <= self.opened_at);
-        let topics = table.topics_of([broker]).into_iter();
-        topics.filter(|topic| is_unlisted(topic) && is_old(topic)).cloned().collect()
+        let is_kept = |topic: &Name| self.creates_topics && !has_returned(table, topic, broker);
+        let is_old = |topic: &Name, queues: QueueConfig| {
+            self.suspects.binary_search(&queues_digest(topic, queues)).is_ok()
+                && table.last_deletion(topic).is_none_or(|at| at.index <= self.opened_at)
+        };
+        let (kept, others): (Vec<_>, Vec<_>) =
+            unlisted(table, broker, &self.names).partition(|(topic, _)| is_kept(topic));
+        let dropped = others.into_iter().filter(|(topic, queues)| is_old(topic, *queues));
+        Count {
+            tally: None,
+            unlisted: dropped.map(|(topic, _)| topic.clone()).collect(),
+            keeps_the_rest: body.topic_count() + kept.len() == table.topic_count(broker),
+        }
     }
 
-    /// Takes one of `permits` for each name. Returns `None` if there are too few.
+    /// Takes one of `permits` for each digest. Returns `None` if there are too few.
     pub(super) fn charged(mut self, permits: &Arc<Semaphore>) -> Option<Self> {
-        let names = u32::try_from(self.names.len()).ok()?;
-        self.charge = Some(Arc::clone(permits).try_acquire_many_owned(names).ok()?);
+        let digests = u32::try_from(self.names.len() + self.suspects.len()).ok()?;
+        self.charge = Some(Arc::clone(permits).try_acquire_many_owned(digests).ok()?);
         Some(self)
     }
+}
+
+fn is_among(names: &[u32], topic: &Name) -> bool {
+    names.binary_search(&name_digest(topic)).is_ok()
+}
+
+/// Returns the topics of a broker name that are not among `names`, sorted.
+fn unlisted<'a>(
+    table: &'a RouteInfo,
+    broker: &Name,
+    names: &[u32],
+) -> impl Iterator<Item = (&'a Name, QueueConfig)> {
+    let topics = table.topics_of([broker]).into_iter().filter(|topic| !is_among(names, topic));
+    topics.filter_map(|topic| Some((topic, table.queue(topic, broker)?)))
+}
+
+fn suspects(table: &RouteInfo, broker: &Name, names: &[u32]) -> Arc<[u32]> {
+    let mut digests: Vec<u32> =
+        unlisted(table, broker, names).map(|(topic, queues)| queues_digest(topic, queues)).collect();
+    digests.sort_unstable();
+    digests.into()
+}
+
+/// Hashes a topic's queues on one broker name. The version of its row would not do, since other names change that too.
+fn queues_digest(topic: &Name, queues: QueueConfig) -> u32 {
+    let numbers = [queues.read, queues.write, queues.perm, queues.sys_flag].map(i32::to_le_bytes);
+    (XxHash3_64::oneshot_with_seed(name_digest(topic).into(), numbers.as_flattened()) >> 32) as u32
+}
+
+/// Returns the template as a registration lists it. The table may differ, because `addWritePerm` rewrites it.
+fn listed_template(table: &RouteInfo, body: &PartialRegistration) -> Option<QueueConfig> {
+    let sent = &body.registration;
+    let parsed = sent.topics.iter().find(|config| config.topic == TEMPLATE_TOPIC).map(|config| config.queues);
+    // Parsing skips a topic only if the table holds it as sent.
+    parsed.or_else(|| table.queue(&TEMPLATE_TOPIC, &sent.broker).filter(|_| body.may_list(&TEMPLATE_TOPIC)))
+}
+
+/// Returns whether a late request may have brought the topic back after an operator deleted it. A deletion before this
+/// master's time does not count: the topic may have been created again, and have messages.
+fn has_returned(table: &RouteInfo, topic: &str, broker: &str) -> bool {
+    table.last_deletion(topic).is_some_and(|deleted| {
+        deleted.index >= table.master_since(broker)
+            && table.topic_row(topic).is_some_and(|row| row.version > deleted)
+    })
 }

@@ -6,7 +6,9 @@
 //! ```
 //! Records have a fixed order: `Head`, the cluster version, the tables, `End`. A record may span chunks.
 
+use super::deletions::Deletion;
 use super::queue_data::QueueData;
+use super::tenures::Tenure;
 use super::{
     AuditRecord, BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, Given, RouteInfo, StateHash, Topic,
 };
@@ -96,6 +98,10 @@ pub(super) enum Record {
     Directive((Name, Directive), Given),
     /// A broker name whose master is suspended, and the origin of the suspension. Since version 8.
     Suspension(Name, Origin),
+    /// A deleted topic that was recreated on purpose. Since version 8.
+    Recreated(Name, Position),
+    /// A broker name and the tenure of its last master. Since version 8.
+    Tenure(Name, Tenure),
 }
 
 /// The name of a record in error messages.
@@ -138,7 +144,7 @@ impl Record {
             Self::FilterServers(..) => 6,
             Self::StaticInfo(..) => 7,
             Self::Namespace(_) | Self::Kv(..) => 8,
-            Self::Deleted(..) => 9,
+            Self::Deleted(..) | Self::Recreated(..) => 9,
             Self::Audit(_) => 10,
             Self::EvictionGuard(_) => 11,
             Self::MemberAddresses(..) => 12,
@@ -153,7 +159,8 @@ impl Record {
             Self::GroupNotes(..) => 21,
             Self::Directive(..) => 22,
             Self::Suspension(..) => 23,
-            Self::End { .. } => 24,
+            Self::Tenure(..) => 24,
+            Self::End { .. } => 25,
         }
     }
 }
@@ -217,7 +224,13 @@ impl RouteInfo {
                 keys.iter().map(|(k, value)| Record::Kv(namespace.clone(), k.clone(), value.clone()));
             std::iter::once(Record::Namespace(namespace.clone())).chain(entries)
         });
-        let deleted = self.deleted.iter().map(|(topic, at)| Record::Deleted(topic.clone(), *at));
+        let deleted = self.deleted.iter().map(|(topic, &Deletion { at, is_recreated })| {
+            if is_recreated {
+                Record::Recreated(topic.clone(), at)
+            } else {
+                Record::Deleted(topic.clone(), at)
+            }
+        });
         let audit = self.audit().map(|record| Record::Audit(record.clone()));
         let guard = self.eviction_guard.map(Record::EvictionGuard);
         let addresses =
@@ -246,7 +259,8 @@ impl RouteInfo {
             .chain(self.history.iter().cloned().map(Record::History))
             .chain(self.group_notes().map(|(name, notes)| Record::GroupNotes(name.clone(), notes.clone())))
             .chain(self.directives.iter().map(|(key, given)| Record::Directive(key.clone(), given.clone())))
-            .chain(self.suspensions.iter().map(|(name, by)| Record::Suspension(name.clone(), by.clone())));
+            .chain(self.suspensions.iter().map(|(name, by)| Record::Suspension(name.clone(), by.clone())))
+            .chain(self.tenures.iter().map(|(name, tenure)| Record::Tenure(name.clone(), *tenure)));
         before_topics.chain(self.topic_records()).chain(after_topics.map(encode_record))
     }
 }

@@ -186,6 +186,9 @@ impl RouteInfo {
         if !self.suspensions.is_empty() {
             tables.push(("suspensions".into(), self.hash_suspensions()));
         }
+        if !self.tenures.is_empty() {
+            tables.push(("tenures".into(), self.hash_tenures()));
+        }
         let mut total = Hasher::new();
         total.number(u64::from(HASH_FORMAT));
         for (name, hash) in &tables {
@@ -331,6 +334,15 @@ impl RouteInfo {
         h.finish()
     }
 
+    fn hash_tenures(&self) -> u128 {
+        let mut h = Hasher::new();
+        for (broker, tenure) in &self.tenures {
+            h.text(broker);
+            h.position(tenure.since);
+        }
+        h.finish()
+    }
+
     fn hash_controller(&self) -> u128 {
         let mut h = Hasher::new();
         for entry in &self.controlled {
@@ -347,9 +359,12 @@ impl RouteInfo {
         let mut h = Hasher::new();
         h.position(self.brokers_version);
         h.position(self.settings_version);
-        for (topic, at) in &self.deleted {
+        for (topic, deletion) in &self.deleted {
             h.text(topic);
-            h.position(*at);
+            h.position(deletion.at);
+            if deletion.is_recreated {
+                h.text("recreated");
+            }
         }
         // Hashed only while active, so that states without the guard keep their format 1 hash.
         if let Some(at) = self.eviction_guard {

@@ -1,8 +1,8 @@
 //! Invariants of every reachable state, checked when loading a snapshot and in property tests.
 
 use super::audit::AUDIT_RECORDS_MAX;
+use super::deletions::DELETED_TOPICS_MAX;
 use super::topic_table::Totals;
-use super::topics::DELETED_TOPICS_MAX;
 use super::{BrokerData, RouteInfo, kv};
 use crate::Position;
 use crate::command::Name;
@@ -115,6 +115,9 @@ impl RouteInfo {
         if self.suspended_masters().count() != self.suspensions.len() {
             return Err("a broker name without a master has a suspension".into());
         }
+        if let Some(name) = self.tenures.keys().find(|name| !self.groups.contains_key(*name)) {
+            return Err(format!("{name:?} has a master's tenure, but no broker"));
+        }
         if self.audit.len() > AUDIT_RECORDS_MAX || self.deleted.len() > DELETED_TOPICS_MAX {
             return Err("the history or the list of deleted topics exceeds its limit".into());
         }
@@ -157,7 +160,8 @@ impl RouteInfo {
         let groups = self.groups.values().map(|group| group.version).chain(controlled);
         let lives = self.live.values().map(|live| live.incarnation);
         let records = self.audit().chain(self.history.iter()).map(|record| record.at);
-        let records = records.chain(self.deleted.values().copied());
+        let records = records.chain(self.deleted.values().map(|deletion| deletion.at));
+        let records = records.chain(self.tenures.values().map(|tenure| tenure.since));
         let own = [self.brokers_version, self.settings_version, self.eviction_guard.unwrap_or_default()];
         topics.chain(groups).chain(lives).chain(records).chain(own).max().unwrap_or_default()
     }

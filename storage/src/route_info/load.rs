@@ -1,6 +1,7 @@
 //! Rebuilds a state from snapshot chunks. Rejects invalid states and never panics on corrupt input.
 
 use super::chunks::{CHUNK_FORMAT, CHUNK_HEAD_BYTES, CHUNK_PLAIN_BYTES_MAX, Head, RECORD, Record};
+use super::deletions::Deletion;
 use super::ring::CountedRecord;
 use super::topic_records::TopicLoader;
 use super::{BrokerKey, RouteInfo, StateHash, kv};
@@ -257,7 +258,13 @@ impl Loader {
                 append(&mut state.filter_servers, intern_key(names, &key), list)
             }
             Record::Namespace(namespace) => append(&mut state.kv, namespace, OrdMap::new()),
-            Record::Deleted(topic, at) => append(&mut state.deleted, topic, at),
+            Record::Deleted(topic, at) => {
+                append(&mut state.deleted, topic, Deletion { at, is_recreated: false })
+            }
+            Record::Recreated(topic, at) => {
+                append(&mut state.deleted, topic, Deletion { at, is_recreated: true })
+            }
+            Record::Tenure(broker, tenure) => append(&mut state.tenures, intern(names, &broker), tenure),
             Record::MemberAddresses(node, addresses) => append(&mut state.member_addresses, node, addresses),
             Record::BodyDigest(key, body) => {
                 state.live.get_mut(&key).is_some_and(|live| live.body.replace(body).is_none())

@@ -14,6 +14,7 @@
 //! - `remove`: broker removals, one or hundreds at a time;
 //! - `controller`: the controller's decisions, and their effect on routes;
 //! - `cluster_events`, `suspensions`: what the nodes establish on their own;
+//! - `deletions`, `tenures`: the facts about the past that rules need;
 //! - `topics`, `permissions`, `kv`, `eviction_guard`, `operations`, `users`, `overrides`: the other changes;
 //! - `topic_table`, `topic_leaf`, `sorted_names`, `queue_data`: how topics are stored;
 //! - `topic_row`, `topic`: how they are read;
@@ -31,6 +32,7 @@ mod cluster_events;
 mod cluster_version;
 mod conflicts;
 mod controller;
+mod deletions;
 mod difference;
 mod directives;
 mod effort;
@@ -57,6 +59,7 @@ mod size;
 mod sorted_names;
 mod suspensions;
 mod tables;
+mod tenures;
 #[cfg(test)]
 mod tests;
 mod topic;

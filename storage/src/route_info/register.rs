@@ -4,7 +4,7 @@ use super::plan::Plan;
 use super::size::{broker_bytes, names_bytes, static_info_bytes};
 use super::{BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo};
 use crate::Position;
-use crate::command::{Name, Registration};
+use crate::command::{MASTER_ID, Name, Registration};
 use crate::outcome::{ConflictKind, Event, Outcome, RemovedBy};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,6 +46,9 @@ impl RouteInfo {
         }
         self.remove_replaced(at, &plan, r, events);
         self.put_broker(at, &plan, r, events);
+        if r.id == MASTER_ID && (!plan.known || plan.former_id.is_some()) {
+            self.begin_tenure(at, &r.broker);
+        }
         self.apply_topics(at, &plan, r, events);
         self.apply_static_infos(at, &plan, r);
         self.apply_filter_servers(&plan, r);

@@ -117,6 +117,7 @@ impl RouteInfo {
         }
         for name in gone {
             self.topic_changes.remove(name);
+            self.tenures.remove(name);
             if let Some(group) = self.groups.remove(name) {
                 events.push(Event::NameGone { cluster: group.cluster, broker: name.clone() });
             }

@@ -1,8 +1,10 @@
 //! The table types and their read accessors.
 
+use super::deletions::Deletion;
 use super::queue_data::QueueDataPool;
 use super::ring::{AuditRecord, Ring};
 use super::sections::History;
+use super::tenures::Tenure;
 use super::topic_changes::TopicChanges;
 use super::topic_table::TopicTable;
 use crate::command::{DataVersion, MASTER_ID, MemberAddresses, Name, Origin, StaticTopicInfo};
@@ -133,8 +135,10 @@ pub struct RouteInfo {
     pub(super) brokers_version: Position,
     /// Position of the last change to a setting that affects registration. Part of every group version.
     pub(super) settings_version: Position,
-    /// Topic deleted by an operator → position of its last deletion. Bounded.
-    pub(super) deleted: OrdMap<Name, Position>,
+    /// Topic deleted by an operator → its last deletion. Bounded.
+    pub(super) deleted: OrdMap<Name, Deletion>,
+    /// By the name of a registered broker group.
+    pub(super) tenures: OrdMap<Name, Tenure>,
     /// See [`RouteInfo::eviction_guard`].
     pub(super) eviction_guard: Option<Position>,
     /// See [`RouteInfo::cluster_version`].

@@ -6,9 +6,6 @@ use crate::command::{DeleteTopic, Name, QueueConfig, RegisterTopic};
 use crate::outcome::{Event, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum number of deleted topics remembered in order to tell a resurrected topic from a new one.
-pub(super) const DELETED_TOPICS_MAX: usize = 10_000;
-
 impl RouteInfo {
     /// Returns a function that looks up a topic's queues on `broker`. Call that function in topic name order.
     pub(super) fn queues_on(&self, broker: &str) -> impl FnMut(&Name) -> Option<QueueConfig> {
@@ -57,7 +54,7 @@ impl RouteInfo {
     fn replaced(&mut self, topic: &Name, broker: &Name, old: Option<QueueConfig>, new: QueueConfig) -> Event {
         let (topic, broker) = (topic.clone(), broker.clone());
         let Some(old) = old else {
-            let resurrected = self.deleted.contains_key(&topic);
+            let resurrected = self.standing_deletion(&topic).is_some();
             return Event::TopicNew { topic, broker, queues: new, resurrected };
         };
         self.queue_data.release(&broker, old, 1);
@@ -151,8 +148,7 @@ impl RouteInfo {
             Ok(put) => put,
             Err(outcome) => return outcome,
         };
-        // The topic is being recreated on purpose, so later registrations do not count as resurrecting it.
-        self.deleted.remove(&command.topic);
+        self.remember_recreated(&command.topic);
         let before = self.topic_row(&command.topic);
         let ids = before.iter().flat_map(|row| row.queues().zip(row.ids));
         let mut ids: BTreeMap<Name, _> = ids.map(|((broker, _), id)| (broker.clone(), *id)).collect();
@@ -209,23 +205,6 @@ impl RouteInfo {
         }
         self.remember_deleted(at, &command.topic);
         Outcome::Done { changed: true }
-    }
-
-    /// Returns the revision at which an operator last deleted a topic, or 0 if that is not on record.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn deleted_at(&self, topic: &str) -> u64 {
-        self.deleted.get(topic).map_or(0, |at| at.index)
-    }
-
-    fn remember_deleted(&mut self, at: Position, topic: &Name) {
-        if self.deleted.len() >= DELETED_TOPICS_MAX && !self.deleted.contains_key(topic) {
-            let oldest = self.deleted.iter().min_by_key(|(_, position)| **position);
-            if let Some(name) = oldest.map(|(name, _)| name.clone()) {
-                self.deleted.remove(&name);
-            }
-        }
-        self.deleted.insert(topic.clone(), at);
     }
 
     /// Advances a group's version.

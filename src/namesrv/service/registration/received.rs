@@ -222,6 +222,12 @@ impl ReceivedRegistration {
         }
     }
 
+    /// Caches the digest of a registration that changes nothing at this group version.
+    pub(super) fn remember_digest(&self, registrar: &Registrar, version: Position, findings: Findings) {
+        let digest = self.digest_without_doubt(findings);
+        registrar.digests.insert(&registrar.table(), self.key(), digest, version, None);
+    }
+
     /// Caches the digest of a registration that was applied at `position`. If it sets all parsed topics, they
     /// need not be compared with the table again.
     pub(super) async fn remember(

@@ -14,6 +14,7 @@ use raft::RequestError;
 use std::sync::Arc;
 use storage::command::{Change, Registration};
 use storage::deliberate_bug::Bug;
+use storage::route_info::RegistrationCheck;
 use storage::{ClusterVersion, Outcome, Position};
 use tokio::time::Instant;
 
@@ -33,8 +34,13 @@ impl PendingRegistration {
         let (mut at_leader, mut has_invalidated) = (None, false);
         loop {
             let comparison = self.received.compare(&self.registrar, parsed, self.deadline).await?;
-            let (version, findings) = (comparison.version, comparison.findings);
-            let Count { tally, unlisted } = self.count(findings, parsed).await?;
+            let (version, mut findings) = (comparison.version, comparison.findings);
+            let Count { tally, unlisted, keeps_the_rest } = self.count(findings, parsed).await?;
+            if keeps_the_rest && comparison.check == RegistrationCheck::Unchanged {
+                // Another tally would end the same way until the body or the group changes.
+                findings.lacks_topics = false;
+                self.received.remember_digest(&self.registrar, version, findings);
+            }
             self.conclusion = Conclusion { findings, tally, is_superseded: false };
             self.has_restored_topic |= findings.restores_topic;
             let is_drop_due = !unlisted.is_empty();

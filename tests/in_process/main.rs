@@ -25,5 +25,6 @@ mod registration;
 mod requests;
 mod shedding;
 mod snapshots;
+mod stale_entries;
 mod unlisted_topics;
 mod versions;

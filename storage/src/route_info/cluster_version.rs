@@ -1,9 +1,9 @@
 //! Reading and raising the replicated cluster version.
 
 use super::RouteInfo;
-use crate::ClusterVersion;
 use crate::command::Change;
-use crate::outcome::Outcome;
+use crate::outcome::{Event, Outcome};
+use crate::{ClusterVersion, Position};
 
 impl RouteInfo {
     /// Returns the current cluster version.
@@ -34,12 +34,21 @@ impl RouteInfo {
     }
 
     /// Applies `RaiseClusterVersion`. The version never decreases.
-    pub(super) fn raise_cluster_version(&mut self, to: ClusterVersion) -> Outcome {
-        let changed = to > self.cluster_version;
-        if self.cluster_version < ClusterVersion::SIXTH && to >= ClusterVersion::SIXTH {
+    pub(super) fn raise_cluster_version(
+        &mut self,
+        at: Position,
+        to: ClusterVersion,
+        events: &mut Vec<Event>,
+    ) -> Outcome {
+        let from = self.cluster_version;
+        let reaches = |version: ClusterVersion| from < version && version <= to;
+        self.cluster_version = from.max(to);
+        if reaches(ClusterVersion::SIXTH) {
             self.begin_history();
         }
-        self.cluster_version = self.cluster_version.max(to);
-        Outcome::Done { changed }
+        if reaches(ClusterVersion::EIGHTH) {
+            self.clear_stale_entries(at, events);
+        }
+        Outcome::Done { changed: to > from }
     }
 }

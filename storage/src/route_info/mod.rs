@@ -12,6 +12,7 @@
 //! - `body_digests`: recognizes repeated no-op requests;
 //! - `topic_changes`: recently changed topics, so that only those are compared again;
 //! - `remove`: broker removals, one or hundreds at a time;
+//! - `stale_entries`: what must leave with a broker or a topic, although Java keeps it;
 //! - `controller`: the controller's decisions, and their effect on routes;
 //! - `cluster_events`, `suspensions`: what the nodes establish on their own;
 //! - `deletions`, `tenures`: the facts about the past that rules need;
@@ -57,6 +58,7 @@ mod ring;
 mod sections;
 mod size;
 mod sorted_names;
+mod stale_entries;
 mod suspensions;
 mod tables;
 mod tenures;
@@ -149,7 +151,7 @@ impl RouteInfo {
             Change::DeleteKv(delete) => self.delete_kv(position, delete, events),
             Change::UpdateSettings(update) => self.update_settings(position, update, events),
             Change::SetEvictionGuard(guard) => self.set_eviction_guard(position, guard, events),
-            Change::RaiseClusterVersion(to) => self.raise_cluster_version(*to),
+            Change::RaiseClusterVersion(to) => self.raise_cluster_version(position, *to, events),
             Change::PublishAddresses(publish) => self.publish_addresses(publish),
             Change::UpdateGroup(update) => self.update_group(at, update, None, events),
             Change::UpdateGroupWithNotes(update, notes) => self.update_group(at, update, Some(notes), events),

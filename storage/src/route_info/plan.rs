@@ -215,7 +215,8 @@ impl RouteInfo {
         r: &'a Registration,
         rule: &TopicRule,
     ) -> Vec<&'a (Name, StaticTopicInfo)> {
-        if !(rule.sets_topics && rule.overwrites) {
+        // A mapping that leaves with its topic must also return with it, under the same data version.
+        if !(rule.sets_topics && (rule.overwrites || self.clears_stale_entries())) {
             return Vec::new();
         }
         // A broker may write only its own mappings, so skip those that belong to another broker.
@@ -224,7 +225,10 @@ impl RouteInfo {
             last.insert(&pair.0, pair);
         }
         let present = |topic: &Name| self.static_topics.get(topic)?.get(&r.broker);
-        last.into_values().filter(|(topic, info)| present(topic).is_none_or(|p| **p != *info)).collect()
+        let differs = |info: &StaticTopicInfo, held: &StaticTopicInfo| rule.overwrites && held != info;
+        last.into_values()
+            .filter(|(topic, info)| present(topic).is_none_or(|held| differs(info, held)))
+            .collect()
     }
 
     fn filter_servers_to_put<'a>(

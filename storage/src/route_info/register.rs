@@ -46,6 +46,9 @@ impl RouteInfo {
         }
         self.remove_replaced(at, &plan, r, events);
         self.put_broker(at, &plan, r, events);
+        if routes_change {
+            self.leave_former_clusters(at, &r.broker, events);
+        }
         if r.id == MASTER_ID && (!plan.known || plan.former_id.is_some()) {
             self.begin_tenure(at, &r.broker);
         }

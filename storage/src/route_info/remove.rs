@@ -1,7 +1,7 @@
 //! Removes unregistered, disconnected and expired brokers. Each pass over the topics serves a whole batch.
 
 use super::register::removed_event;
-use super::size::{broker_bytes, names_bytes, static_info_bytes};
+use super::size::{broker_bytes, names_bytes};
 use super::{BrokerKey, BrokerLiveInfo, RouteInfo};
 use crate::command::{Cause, Name, Removal, RemoveBrokers};
 use crate::deliberate_bug::Bug;
@@ -105,6 +105,7 @@ impl RouteInfo {
                 continue;
             }
             events.extend(wiped.remove(name));
+            self.leave_former_clusters(at, name, events);
             self.push_lowest_id_removed(name, lowest_before.as_ref(), events);
         }
         self.forget_names(at, &gone, events);
@@ -145,13 +146,7 @@ impl RouteInfo {
             .map(|(topic, _)| topic.clone())
             .collect();
         for topic in &touched {
-            let Some(infos) = self.static_topics.get_mut(topic) else { continue };
-            let removed = gone.iter().filter_map(|name| infos.remove(name));
-            let bytes = removed.map(|info| static_info_bytes(topic, &info)).sum();
-            if infos.is_empty() {
-                self.static_topics.remove(topic);
-            }
-            self.count_bytes(bytes, 0);
+            self.drop_mappings(topic, |name| gone.contains(name));
         }
         self.touch_topics(at, touched.iter());
     }

@@ -46,7 +46,8 @@ pub struct Given {
 /// A broker group: a master and its slaves.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BrokerData {
-    /// Cluster from the group's first registration.
+    /// Cluster from the group's first registration. From cluster version 8, once the group has no broker left there, it
+    /// is the cluster of the lowest id.
     pub cluster: Name,
     /// Zone from the last registration.
     pub zone: Option<Name>,

@@ -77,6 +77,11 @@ impl RouteInfo {
         for (broker, queue) in released {
             self.queue_data.release(&broker, queue, 1);
         }
+        if self.clears_stale_entries() {
+            for topic in topics {
+                self.drop_mappings(topic, &is_dropped);
+            }
+        }
     }
 
     /// Removes all queues of the broker groups in `gone`, in one pass over the topics.

@@ -3,10 +3,8 @@
 
 use super::observed::Observed;
 use crate::liveness::Heartbeat;
-use storage::controller::{Candidate, GroupChange, GroupPhase};
+use storage::controller::{Candidate, GroupPhase};
 use storage::deliberate_bug::Bug;
-use storage::outcome::Event;
-use storage::route_info::Section;
 
 /// How many heartbeat timeouts a restarted member waits for the other replicas.
 pub(super) const WAIT_TIMEOUTS: u32 = 6;
@@ -99,16 +97,7 @@ fn doubt(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
 /// Returns whether a member's log is empty, or may be shorter than the winner's was at the last election.
 fn may_have_shrunk(seen: &Observed<'_>, id: i64) -> bool {
     let Some(own) = seen.newest(id).map(|sighting| sighting.heartbeat.max_offset) else { return false };
-    own <= 0 || seen.group.notes.elected.is_some() && winning_offset(seen).is_none_or(|offset| own < offset)
-}
-
-/// Returns the winner's offset at the group's last election, unless the history has dropped that.
-fn winning_offset(seen: &Observed<'_>) -> Option<i64> {
-    seen.table.history_section(Section::Brokers).rev().find_map(|record| {
-        let Event::GroupChanged { broker, change } = &record.event else { return None };
-        let GroupChange::MasterElected(won) = &**change else { return None };
-        // The first election can precede the winner's first heartbeat.
-        (broker == seen.broker)
-            .then(|| won.candidates.iter().find(|c| c.id == won.id).map_or(0, |c| c.max_offset))
-    })
+    own <= 0
+        || seen.group.notes.elected.is_some()
+            && seen.table.election_offset(seen.broker).is_none_or(|offset| own < offset)
 }

@@ -120,6 +120,16 @@ impl Fleet {
         Self { names, table, watchdog, notifier, is_partial: false, other_masters: 0 }
     }
 
+    /// Replaces the state of a group.
+    fn update(&mut self, number: usize, group: ControlledGroup, change: GroupChange) {
+        let broker = self.names[number].clone();
+        let group = ControlledGroup { version: self.table.controlled_group(&broker).version, ..group };
+        let change = self.table.group_update(UpdateGroup { broker, group, change, decided_in_term: None });
+        let id = LogId { term: 1, index: self.table.revision().unwrap().index + 1 };
+        let applied = self.table.apply_entry(id, &[Command { origin: Origin::default(), change }]);
+        assert!(!applied.outcomes[0].is_refusal(), "{applied:?}");
+    }
+
     /// Puts a broker of the first group into the routes, under the id `role`.
     fn route(&mut self, cluster: &str, id: i64, role: i64, state_version: i64) {
         let mut registration = Registration::of_master(cluster.into(), self.names[0].clone(), address(id));

@@ -29,7 +29,8 @@ impl ClusterVersion {
     pub const SIXTH: Self = Self(6);
     /// Adds the removal of topics that a master no longer lists, and conflicts for more delayed registrations.
     pub const SEVENTH: Self = Self(7);
-    /// Adds the suspension of frozen masters.
+    /// Adds the suspension of frozen masters, the removal of stale clusters and static mappings, and tables for what
+    /// rules looked up in the history.
     pub const EIGHTH: Self = Self(8);
     /// The highest version that this build supports.
     pub const KNOWN: Self = Self::EIGHTH;

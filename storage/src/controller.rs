@@ -222,6 +222,13 @@ pub struct Election {
     pub candidates: Vec<Candidate>,
 }
 
+impl Election {
+    /// Returns the end of the winner's log. The first election can precede the winner's first heartbeat.
+    pub(crate) fn winning_offset(&self) -> i64 {
+        self.candidates.iter().find(|candidate| candidate.id == self.id).map_or(0, |winner| winner.max_offset)
+    }
+}
+
 /// Why an election was held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ElectionReason {

@@ -115,16 +115,34 @@ async fn repair_keeps_a_wiped_permission_at_all_nodes() {
 async fn wiped_permission_outlasts_its_record_in_the_history() {
     let (nodes, broker) = (simulated::cluster(1).await, listing("b b_t0 b_t1", 1));
     let mut connection = registered(&nodes, 0, &broker).await;
-    let mut other = registered(&nodes, 0, &Broker::new("other", 2)).await;
-    other.done(&set_writable("b", false)).await;
-    let (wiped_at, mut writable) = (nodes[0].revision(), false);
-    let oldest = || nodes[0].running.node.table().history_section(Section::Admin).next().unwrap().at.index;
-    while oldest() <= wiped_at {
+    Client::connect(nodes[0].address()).await.done(&set_writable("b", false)).await;
+    turn_the_history_over(&nodes).await;
+    register_while_asked(&mut connection, &broker).await;
+    assert_eq!(topics(&nodes).await, [(4, 4); 2]);
+}
+
+/// Makes the history forget every administrative record up to now.
+async fn turn_the_history_over(nodes: &[Node]) {
+    let mut other = registered(nodes, 0, &Broker::new("other", 2)).await;
+    let (now, mut writable) = (nodes[0].revision(), false);
+    let oldest = || nodes[0].running.node.table().history_horizon(Section::Admin).map_or(0, |at| at.index);
+    while oldest() <= now {
         other.done(&set_writable("other", writable)).await;
         writable = !writable;
     }
-    register_while_asked(&mut connection, &broker).await;
-    assert_eq!(topics(&nodes).await, [(4, 4); 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_permission_change_is_repaired_after_the_history_has_turned_over() {
+    let (nodes, broker) = (simulated::cluster(1).await, at("a:1", 0));
+    let mut connection = Client::connect(nodes[0].address()).await;
+    let read_only = String::from_utf8(broker.body()).unwrap().replace(r#""perm":6"#, r#""perm":4"#);
+    connection.done(&broker.register_with(read_only.into_bytes())).await;
+    turn_the_history_over(&nodes).await;
+    for _ in 0..2 {
+        connection.done(&broker.register()).await;
+    }
+    assert_eq!(topics(&nodes).await, [(4, 6); 2]);
 }
 
 /// Returns master `b` with these topics.

@@ -1,6 +1,7 @@
 //! Replicas that return with less than they had.
 
 use super::*;
+use storage::controller::{Candidate, Decided, Election, ElectionReason};
 
 /// A replica that has just returned with a log of this length.
 fn back(id: i64, max_offset: i64) -> Sighting {
@@ -138,4 +139,35 @@ fn outsider_with_a_longer_log_is_not_shown_as_caught_up() {
     let fleet = Fleet::new(1, &ControlledGroup { sync_state_set: [1, 2].into(), ..three() });
     let status = fleet.apply(&[back(1, 50), back(2, 60), back(3, 60)], |seen| GroupStatus::of(seen, 0));
     assert_eq!(Vec::from_iter(status.replicas.iter().map(|r| r.lag_bytes)), [Some(0), Some(0), None]);
+}
+
+/// Replica 1 was elected at offset 100 and stayed alone in the set. Replica 2 is gone, and the history has turned over.
+#[test]
+fn master_with_an_intact_log_returns_long_after_its_election() {
+    let mut group = ControlledGroup { sync_state_set: [1].into(), ..three() };
+    group.notes.elected = Some(Decided { revision: 1, unix_ms: 0 });
+    let mut fleet = Fleet::new(2, &group);
+    let winner = Candidate { id: 1, epoch: 1, max_offset: 100, priority: 0, is_in_sync: true };
+    let election = Election {
+        id: 1,
+        address: address(1),
+        master_epoch: 1,
+        reason: ElectionReason::TimedOut,
+        is_unclean: false,
+        candidates: vec![winner],
+    };
+    fleet.update(0, group.clone(), GroupChange::MasterElected(election));
+    for _ in 0..6_000 {
+        fleet.update(1, group.clone(), GroupChange::CaughtUp { id: 2 });
+    }
+    let update = fleet.register(1, address(1), &[]).update.unwrap();
+    fleet.update(0, update.group, update.change);
+    // The others have the longer log of an earlier master, which was never acknowledged.
+    let outsiders = [2, 3].map(|id| {
+        let sighting = back(id, 150);
+        Sighting { heartbeat: Heartbeat { epoch: 0, ..sighting.heartbeat }, ..sighting }
+    });
+    for (offset, expected) in [(100, Some((1, 3))), (99, None)] {
+        assert_eq!(fleet.elect(1, &[&[back(1, offset)], &outsiders[..]].concat()), expected, "at {offset}");
+    }
 }

@@ -102,6 +102,8 @@ pub(super) enum Record {
     Recreated(Name, Position),
     /// A broker name and the tenure of its last master. Since version 8.
     Tenure(Name, Tenure),
+    /// A controlled broker name and the winner's offset at its last election. Since version 8.
+    ElectionOffset(Name, i64),
 }
 
 /// The name of a record in error messages.
@@ -160,7 +162,8 @@ impl Record {
             Self::Directive(..) => 22,
             Self::Suspension(..) => 23,
             Self::Tenure(..) => 24,
-            Self::End { .. } => 25,
+            Self::ElectionOffset(..) => 25,
+            Self::End { .. } => 26,
         }
     }
 }
@@ -260,7 +263,12 @@ impl RouteInfo {
             .chain(self.group_notes().map(|(name, notes)| Record::GroupNotes(name.clone(), notes.clone())))
             .chain(self.directives.iter().map(|(key, given)| Record::Directive(key.clone(), given.clone())))
             .chain(self.suspensions.iter().map(|(name, by)| Record::Suspension(name.clone(), by.clone())))
-            .chain(self.tenures.iter().map(|(name, tenure)| Record::Tenure(name.clone(), *tenure)));
+            .chain(self.tenures.iter().map(|(name, tenure)| Record::Tenure(name.clone(), *tenure)))
+            .chain(
+                self.election_offsets
+                    .iter()
+                    .map(|(name, offset)| Record::ElectionOffset(name.clone(), *offset)),
+            );
         before_topics.chain(self.topic_records()).chain(after_topics.map(encode_record))
     }
 }

@@ -47,6 +47,7 @@ impl RouteInfo {
             self.begin_history();
         }
         if reaches(ClusterVersion::EIGHTH) {
+            self.store_recalled_facts();
             self.clear_stale_entries(at, events);
         }
         Outcome::Done { changed: to > from }

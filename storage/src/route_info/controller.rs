@@ -3,7 +3,7 @@
 use super::size::controlled_bytes;
 use super::{BrokerKey, BrokerLiveInfo, RouteInfo};
 use crate::command::{Basis, Change, MASTER_ID, Name, Registration};
-use crate::controller::{ControlledGroup, GroupNotes, GroupPhase, UpdateGroup};
+use crate::controller::{ControlledGroup, GroupChange, GroupNotes, GroupPhase, UpdateGroup};
 use crate::deliberate_bug::Bug;
 use crate::outcome::{Event, Outcome, RemovedBy};
 use crate::{At, ClusterVersion, Position};
@@ -58,6 +58,20 @@ impl RouteInfo {
     #[doc(hidden)]
     pub fn controlled_groups(&self) -> impl Iterator<Item = (&Name, &Arc<ControlledGroup>)> {
         self.controlled.iter().filter(|(_, group)| !group.is_absent())
+    }
+
+    /// Returns the end of the winner's log at a group's last election. It is unknown if the history dropped that
+    /// election before cluster version 8.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn election_offset(&self, broker: &str) -> Option<i64> {
+        if self.cluster_version < ClusterVersion::EIGHTH {
+            return self
+                .recall_election_offsets()
+                .rfind(|(name, _)| *name == broker)
+                .map(|(_, offset)| offset);
+        }
+        self.election_offsets.get(broker).copied()
     }
 
     /// Looks up a registered broker by its broker name and address.
@@ -120,7 +134,12 @@ impl RouteInfo {
             self.drop_directives(broker, before, group);
         }
         if group.is_absent() {
+            self.election_offsets.remove(broker);
             self.forget_oldest_cleaned_group();
+        } else if let GroupChange::MasterElected(election) = change
+            && self.cluster_version >= ClusterVersion::EIGHTH
+        {
+            self.election_offsets.insert(broker.clone(), election.winning_offset());
         }
         // An import describes what the brokers already do.
         let is_new_epoch = before.is_some_and(|before| before.master_epoch < group.master_epoch);

@@ -339,6 +339,7 @@ impl RouteInfo {
         for (broker, tenure) in &self.tenures {
             h.text(broker);
             h.position(tenure.since);
+            h.number(tenure.permission as u64);
         }
         h.finish()
     }
@@ -351,6 +352,10 @@ impl RouteInfo {
         }
         for entry in self.group_notes() {
             h.bytes(&crate::format::encode("group notes", &entry).unwrap_or_default());
+        }
+        for (broker, offset) in &self.election_offsets {
+            h.text(broker);
+            h.signed(*offset);
         }
         h.finish()
     }

@@ -118,6 +118,10 @@ impl RouteInfo {
         if let Some(name) = self.tenures.keys().find(|name| !self.groups.contains_key(*name)) {
             return Err(format!("{name:?} has a master's tenure, but no broker"));
         }
+        if let Some(name) = self.election_offsets.keys().find(|name| self.controlled_group(name).is_absent())
+        {
+            return Err(format!("{name:?} has an election, but no controlled group"));
+        }
         if self.audit.len() > AUDIT_RECORDS_MAX || self.deleted.len() > DELETED_TOPICS_MAX {
             return Err("the history or the list of deleted topics exceeds its limit".into());
         }

@@ -264,6 +264,7 @@ impl Loader {
             Record::Recreated(topic, at) => {
                 append(&mut state.deleted, topic, Deletion { at, is_recreated: true })
             }
+            Record::ElectionOffset(broker, offset) => append(&mut state.election_offsets, broker, offset),
             Record::Tenure(broker, tenure) => append(&mut state.tenures, intern(names, &broker), tenure),
             Record::MemberAddresses(node, addresses) => append(&mut state.member_addresses, node, addresses),
             Record::BodyDigest(key, body) => {

@@ -15,7 +15,7 @@
 //! - `stale_entries`: what must leave with a broker or a topic, although Java keeps it;
 //! - `controller`: the controller's decisions, and their effect on routes;
 //! - `cluster_events`, `suspensions`: what the nodes establish on their own;
-//! - `deletions`, `tenures`: the facts about the past that rules need;
+//! - `deletions`, `tenures`, `recall`: the facts about the past that rules need;
 //! - `topics`, `permissions`, `kv`, `eviction_guard`, `operations`, `users`, `overrides`: the other changes;
 //! - `topic_table`, `topic_leaf`, `sorted_names`, `queue_data`: how topics are stored;
 //! - `topic_row`, `topic`: how they are read;
@@ -52,6 +52,7 @@ mod permissions;
 mod plan;
 mod prepare;
 mod queue_data;
+mod recall;
 mod register;
 mod remove;
 mod ring;
@@ -86,6 +87,8 @@ pub use sections::Section;
 #[doc(hidden)]
 pub use tables::Given;
 pub use tables::{BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo};
+#[doc(hidden)]
+pub use tenures::PermissionOverride;
 pub use topic::{QueueList, Topic};
 pub use topic_row::TopicRow;
 

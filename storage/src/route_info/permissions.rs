@@ -35,6 +35,7 @@ impl RouteInfo {
             let changed = self.rewrite_permissions(at, [&command.broker], |perm| command.rewrite(perm));
             let topics = changed.into_values().sum();
             self.touch_group(at, &command.broker);
+            self.note_permission_override(&command.broker, command.writable);
             events.push(Event::PermissionChanged {
                 broker: command.broker.clone(),
                 writable: command.writable,

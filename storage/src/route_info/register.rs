@@ -50,7 +50,7 @@ impl RouteInfo {
             self.leave_former_clusters(at, &r.broker, events);
         }
         if r.id == MASTER_ID && (!plan.known || plan.former_id.is_some()) {
-            self.begin_tenure(at, &r.broker);
+            self.begin_tenure(at, &r.broker, plan.topic_count > 0);
         }
         self.apply_topics(at, &plan, r, events);
         self.apply_static_infos(at, &plan, r);

@@ -155,6 +155,8 @@ pub struct RouteInfo {
     pub(super) users: OrdMap<Name, User>,
     /// Broker name → the controller's state.
     pub(super) controlled: OrdMap<Name, Arc<ControlledGroup>>,
+    /// Controlled broker name → see [`RouteInfo::election_offset`].
+    pub(super) election_offsets: OrdMap<Name, i64>,
     /// Drained broker name → who drained it and when.
     pub(super) drains: OrdMap<Name, Origin>,
     /// Broker name → which node suspended its master and when.

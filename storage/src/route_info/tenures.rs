@@ -10,6 +10,34 @@ use serde::{Deserialize, Serialize};
 pub(super) struct Tenure {
     /// Zero if that was before cluster version 8.
     pub(super) since: Position,
+    pub(super) permission: PermissionOverride,
+}
+
+/// What `wipeWritePerm` and `addWritePerm` have done to a broker name since its master first registered its topics.
+/// Stored, so append variants.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PermissionOverride {
+    /// The record was lost before cluster version 8, or no master has registered.
+    #[default]
+    Unknown,
+    /// Neither has changed anything.
+    Untouched,
+    /// Only wipes have.
+    Wiped,
+    /// The last was an addition.
+    Added,
+    /// The last was a wipe, which may have followed an addition.
+    AddedThenWiped,
+}
+
+impl PermissionOverride {
+    pub(super) fn after(self, writable: bool) -> Self {
+        match self {
+            _ if writable => Self::Added,
+            Self::Untouched | Self::Wiped => Self::Wiped,
+            Self::Unknown | Self::Added | Self::AddedThenWiped => Self::AddedThenWiped,
+        }
+    }
 }
 
 impl RouteInfo {
@@ -20,9 +48,28 @@ impl RouteInfo {
         self.tenures.get(broker).map_or(0, |tenure| tenure.since.index)
     }
 
-    pub(super) fn begin_tenure(&mut self, at: Position, broker: &Name) {
+    /// Returns what operators have done to the write permission of a broker name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn permission_override(&self, broker: &Name) -> PermissionOverride {
+        if self.cluster_version < ClusterVersion::EIGHTH {
+            return self.recall_overrides().get(broker).copied().unwrap_or_default();
+        }
+        self.tenures.get(broker).map(|tenure| tenure.permission).unwrap_or_default()
+    }
+
+    /// Notes a new master. One that the controller has promoted brings no topics, so their permissions stay.
+    pub(super) fn begin_tenure(&mut self, at: Position, broker: &Name, brings_topics: bool) {
         if self.cluster_version >= ClusterVersion::EIGHTH {
-            self.tenures.insert(self.shared_name(broker), Tenure { since: at });
+            let permission =
+                if brings_topics { PermissionOverride::Untouched } else { self.permission_override(broker) };
+            self.tenures.insert(self.shared_name(broker), Tenure { since: at, permission });
+        }
+    }
+
+    pub(super) fn note_permission_override(&mut self, broker: &str, writable: bool) {
+        if let Some(tenure) = self.tenures.get_mut(broker) {
+            tenure.permission = tenure.permission.after(writable);
         }
     }
 }

@@ -1,12 +1,11 @@
 //! Tells the effect of `wipeWritePerm` and `addWritePerm` from a lost topic change, so that a repair keeps it.
 //!
-//! The tables do not record these commands. But both rewrite all topics of a broker name, so its own topic shows
-//! which may be in effect. The history drops records, so it can only rule one out, and only while it is complete.
+//! The tables record these commands, but a later registration can end their effect. Both rewrite all topics of a broker
+//! name, so its own topic shows whether that has happened.
 
 use storage::RouteInfo;
-use storage::command::{MASTER_ID, Name, PERM_READ, PERM_WRITE, QueueConfig};
-use storage::outcome::{Event, PermissionCause};
-use storage::route_info::Section;
+use storage::command::{Name, PERM_READ, PERM_WRITE, QueueConfig};
+use storage::route_info::PermissionOverride;
 
 const READ_WRITE: i32 = PERM_READ | PERM_WRITE;
 
@@ -20,16 +19,17 @@ pub(super) struct Excuses {
 
 impl Excuses {
     pub(super) fn of(table: &RouteInfo, broker: &Name) -> Self {
-        Self::new(table.queue(broker, broker).map(|own| own.perm), commands(table, broker).as_deref())
+        Self::new(table.queue(broker, broker).map(|own| own.perm), table.permission_override(broker))
     }
 
-    /// Takes the stored permission of the own topic, and the result of [`commands`].
-    fn new(own: Option<i32>, commands: Option<&[bool]>) -> Self {
+    /// `own` is the stored permission of the own topic.
+    fn new(own: Option<i32>, commands: PermissionOverride) -> Self {
         let (wiped, added, added_and_wiped) = match commands {
-            None => (true, true, true),
-            Some([]) => (false, false, false),
-            Some([true, ..]) => (false, true, false),
-            Some([false, earlier @ ..]) => (true, false, earlier.contains(&true)),
+            PermissionOverride::Unknown => (true, true, true),
+            PermissionOverride::Untouched => (false, false, false),
+            PermissionOverride::Added => (false, true, false),
+            PermissionOverride::Wiped => (true, false, false),
+            PermissionOverride::AddedThenWiped => (true, false, true),
         };
         Self {
             wiped: wiped && own.is_none_or(|own| own & PERM_WRITE == 0),
@@ -47,58 +47,32 @@ impl Excuses {
     }
 }
 
-/// Returns the commands since the master joined, newest first, where `true` added write permission. Returns `None` if
-/// the history may lack one.
-fn commands(table: &RouteInfo, name: &Name) -> Option<Vec<bool>> {
-    let history = table.history();
-    let join = history.iter().rposition(|record| match &record.event {
-        Event::Registration(summary) => summary.joined && summary.id == MASTER_ID && summary.broker == *name,
-        Event::BrokerRegistered { broker, id: MASTER_ID, .. } => broker == name,
-        _ => false,
-    });
-    let joined_at = join.and_then(|join| history.get(join)).map(|record| record.at);
-    if table.history_horizon(Section::Admin) > joined_at {
-        return None;
-    }
-    let since_join = history.iter().skip(join.unwrap_or(0)).rev();
-    let commands = since_join.filter_map(|record| match &record.event {
-        Event::PermissionChanged { broker, writable, why: PermissionCause::Asked, .. } if broker == name => {
-            Some(*writable)
-        }
-        _ => None,
-    });
-    Some(commands.collect())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use PermissionOverride::*;
 
     #[test]
     fn permission_is_kept_if_a_command_that_fits_the_own_topic_may_have_set_it() {
-        const WIPE: bool = false;
-        const ADD: bool = true;
         for (own, commands, sent, held, expected) in [
-            // The history is complete.
-            (Some(5), Some(&[WIPE][..]), 6, 4, 4),
-            (Some(5), Some(&[WIPE]), 4, 6, 4),
-            (Some(5), Some(&[]), 6, 4, 6),
-            (Some(7), Some(&[WIPE]), 6, 4, 6),
-            (Some(6), Some(&[ADD, WIPE]), 4, 6, 6),
-            (Some(6), Some(&[ADD, WIPE]), 6, 4, 6),
-            (Some(7), Some(&[ADD]), 4, 6, 4),
-            (Some(4), Some(&[WIPE, ADD]), 2, 4, 4),
-            (Some(4), Some(&[WIPE]), 2, 4, 2),
-            (None, Some(&[WIPE]), 6, 4, 4),
-            (None, Some(&[]), 6, 4, 6),
-            // It is not.
-            (Some(5), None, 6, 4, 4),
-            (Some(6), None, 4, 6, 6),
-            (Some(4), None, 2, 4, 4),
-            (Some(7), None, 6, 4, 6),
-            (Some(7), None, 4, 6, 4),
-            (None, None, 6, 4, 4),
-            (None, None, 6, 2, 6),
+            (Some(5), Wiped, 6, 4, 4),
+            (Some(5), Wiped, 4, 6, 4),
+            (Some(5), Untouched, 6, 4, 6),
+            (Some(7), Wiped, 6, 4, 6),
+            (Some(6), Added, 4, 6, 6),
+            (Some(6), Added, 6, 4, 6),
+            (Some(7), Added, 4, 6, 4),
+            (Some(4), AddedThenWiped, 2, 4, 4),
+            (Some(4), Wiped, 2, 4, 2),
+            (None, Wiped, 6, 4, 4),
+            (None, Untouched, 6, 4, 6),
+            (Some(5), Unknown, 6, 4, 4),
+            (Some(6), Unknown, 4, 6, 6),
+            (Some(4), Unknown, 2, 4, 4),
+            (Some(7), Unknown, 6, 4, 6),
+            (Some(7), Unknown, 4, 6, 4),
+            (None, Unknown, 6, 4, 4),
+            (None, Unknown, 6, 2, 6),
         ] {
             let queues = |count, perm| QueueConfig { read: count, write: count, perm, sys_flag: 0 };
             let kept = Excuses::new(own, commands).keep(queues(2, sent), queues(8, held));

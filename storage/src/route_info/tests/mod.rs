@@ -18,4 +18,5 @@ mod sections;
 mod suspensions;
 mod topic_changes;
 mod version_7;
+mod version_8;
 mod world;

@@ -82,6 +82,20 @@ proptest! {
         }
     }
 
+    /// From version 8, a broker name is in exactly the clusters of its live brokers.
+    #[test]
+    fn clusters_follow_the_live_brokers(changes in vec(change(), 1..40), upgrade in 0usize..40) {
+        let (mut table, mut changes) = (RouteInfo::default(), changes);
+        changes.insert(upgrade % changes.len(), Change::RaiseClusterVersion(crate::ClusterVersion::EIGHTH));
+        for (index, change) in (1..).zip(changes) {
+            let command = resolve(&table, change);
+            entry(&mut table, index, &command);
+            let listed = table.clusters().flat_map(|(cluster, names)| names.iter().map(move |name| (cluster, name)));
+            let live: std::collections::BTreeSet<_> = table.live_brokers().map(|(key, live)| (&key.cluster, &live.broker)).collect();
+            prop_assert!(!table.clears_stale_entries() || listed.eq(live), "after {:?}", command);
+        }
+    }
+
     /// The same log produces the same bytes and hash, even if a node resumes from a snapshot.
     #[test]
     fn same_log_same_bytes(changes in vec(change(), 1..40), cut in 0usize..40) {

@@ -76,6 +76,13 @@ pub fn encode<T: Serialize>(what: &'static str, value: &T) -> Result<Vec<u8>, Fo
     encode_as(FORMAT, what, value)
 }
 
+/// Like [`encode`], for a value in the tables. That cannot fail, because it was part of a command or a snapshot record.
+pub(crate) fn encode_stored<T: Serialize>(what: &'static str, value: &T) -> Vec<u8> {
+    let encoded = encode(what, value);
+    debug_assert!(encoded.is_ok(), "a stored value does not encode: {encoded:?}");
+    encoded.unwrap_or_default()
+}
+
 /// Like [`encode`], with a different format number.
 ///
 /// # Errors

@@ -32,6 +32,10 @@ impl InFlight {
     pub(crate) fn finish(&self, outcomes: impl Iterator<Item = (u128, ProposalOutcome<Proposed>)>) {
         let mut changes = self.lock();
         for (hash, outcome) in outcomes {
+            debug_assert!(
+                changes.proposals.contains_key(&hash),
+                "a change finished twice, or was never in flight"
+            );
             let Some(Proposal { waiter, joined, .. }) = changes.remove(hash) else { continue };
             for (read_index, waiter) in joined {
                 match &outcome {
@@ -127,6 +131,10 @@ impl Changes {
                 growth.remove();
             }
         }
+        debug_assert!(
+            !self.proposals.is_empty() || (self.removals.is_empty() && self.kv_growth.is_empty()),
+            "a finished change still counts as in flight"
+        );
         Some(proposal)
     }
 }
@@ -174,6 +182,7 @@ fn outcomes(result: Option<ClientWriteResult<Types>>, commands: usize) -> Vec<Pr
                 .map(|(number, outcome)| Proposed { position: Position { index, number }, outcome })
                 .map(ProposalOutcome::Done)
                 .collect();
+            debug_assert_eq!(done.len(), commands, "apply returns one outcome per command");
             if done.len() == commands {
                 return done;
             }
@@ -230,6 +239,13 @@ mod tests {
         task.await.unwrap();
         assert!(in_flight.lock().proposals.is_empty());
         assert_eq!(permits.available_permits(), 2);
+    }
+
+    #[test]
+    #[cfg(debug_assertions)]
+    #[should_panic(expected = "never in flight")]
+    fn finishing_an_unknown_change_fails_a_test() {
+        InFlight::default().finish([(1, not_leader())].into_iter());
     }
 
     #[test]

@@ -102,6 +102,11 @@ impl LogIndex {
 
     /// Adds an entry that has passed [`LogIndex::check_append`].
     pub(crate) fn append(&mut self, entry: Entry, sequence: u64, position: Option<LogPlace>) {
+        debug_assert!(
+            self.check_append(std::slice::from_ref(&entry)).is_ok(),
+            "entry {} was not checked",
+            entry.id
+        );
         let length = payload_parts(&entry.payload).1.len();
         let payload_bytes = u32::try_from(length).unwrap_or(u32::MAX);
         self.slots.push_back(Slot { sequence, term: entry.id.term, payload_bytes, position });
@@ -134,6 +139,7 @@ impl LogIndex {
             self.ends.last =
                 self.ends.last.and_then(|id| Some(LogId { index: id.index.checked_sub(1)?, ..id }));
         }
+        debug_assert!(self.cache.len() <= self.slots.len(), "the cache has truncated entries");
         self.ends = ends;
         self.unseen = self.unseen.filter(|_| keep > 0).map(|upto| upto.min(keep.saturating_sub(1)));
         Ok(())

@@ -104,6 +104,7 @@ impl SegmentFiles {
     /// Activates the next segment.
     pub(crate) fn start_next(&mut self, synced: LogPlace) -> io::Result<Option<&Segment>> {
         self.ensure_spare(synced)?;
+        debug_assert!(!self.spares.is_empty(), "the active segment would be overwritten");
         if let Some(segment) = self.spares.pop_front() {
             self.opened.push(segment.clone());
             self.used.push_back(segment);

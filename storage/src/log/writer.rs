@@ -235,6 +235,7 @@ impl Writer {
         let segment = self.segments.current().ok_or_else(|| io::Error::other("the log has no segment"))?;
         let before = self.buffer.len();
         record.encode(segment.salt, self.end, self.synced, &mut self.buffer);
+        debug_assert_eq!(self.buffer.len() - before, record.length(), "space is reserved by this length");
         self.end += (self.buffer.len() - before) as u64;
         Ok(())
     }
@@ -277,6 +278,7 @@ impl Writer {
         if self.buffer.is_empty() {
             return Ok(());
         }
+        debug_assert!(self.segments.current().is_some(), "buffered records would be lost");
         if let Some(segment) = self.segments.current() {
             segment.file.write_at(&self.buffer, self.end - self.buffer.len() as u64)?;
         }
@@ -286,6 +288,8 @@ impl Writer {
     }
 
     fn sync(&mut self) -> io::Result<()> {
+        debug_assert!(self.segments.current().is_some(), "there is no segment to sync");
+        debug_assert!(self.buffer.is_empty(), "unwritten records would count as synced");
         if let Some(segment) = self.segments.current() {
             segment
                 .file

@@ -3,6 +3,7 @@
 use super::queue_data::QueueData;
 use super::{AuditRecord, BrokerKey, RouteInfo};
 use crate::command::{Name, Origin, StaticTopicInfo};
+use crate::format::encode_stored;
 use crate::{ClusterVersion, Position};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -151,7 +152,7 @@ fn hash_records<'a>(records: impl Iterator<Item = &'a AuditRecord>) -> u128 {
         h.position(record.at);
         h.origin(&record.origin);
         // Events have many variants and are only ever extended, so hash their encoded form.
-        let event = crate::format::encode("event", &record.event).unwrap_or_default();
+        let event = encode_stored("event", &record.event);
         h.number(event.len() as u64);
         h.bytes(&event);
     }
@@ -317,10 +318,10 @@ impl RouteInfo {
             h.origin(origin);
         }
         for entry in &self.directives {
-            h.bytes(&crate::format::encode("directive", &entry).unwrap_or_default());
+            h.bytes(&encode_stored("directive", &entry));
         }
         for entry in &self.views {
-            h.bytes(&crate::format::encode("address view", &entry).unwrap_or_default());
+            h.bytes(&encode_stored("address view", &entry));
         }
         h.finish()
     }
@@ -348,10 +349,10 @@ impl RouteInfo {
         let mut h = Hasher::new();
         for entry in &self.controlled {
             // The encoding is a stored format, so it is stable.
-            h.bytes(&crate::format::encode("controlled group", &entry).unwrap_or_default());
+            h.bytes(&encode_stored("controlled group", &entry));
         }
         for entry in self.group_notes() {
-            h.bytes(&crate::format::encode("group notes", &entry).unwrap_or_default());
+            h.bytes(&encode_stored("group notes", &entry));
         }
         for (broker, offset) in &self.election_offsets {
             h.text(broker);

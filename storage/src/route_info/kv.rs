@@ -31,6 +31,7 @@ impl RouteInfo {
 
     /// Updates the cached sizes for an entry that goes from `before` to `after` bytes.
     pub(super) fn count_kv(&mut self, namespace: &Name, before: usize, after: usize) {
+        debug_assert!(before <= self.kv_namespace_bytes(namespace), "{before} bytes were never counted");
         match self.kv_bytes.get_mut(namespace) {
             Some(bytes) => *bytes = (*bytes + after).saturating_sub(before),
             None => {

@@ -210,6 +210,7 @@ impl QueueDataPool {
 
     /// Records that `topics` fewer topics use this configuration.
     pub(super) fn release(&mut self, broker: &str, queue: QueueConfig, topics: usize) {
+        debug_assert!(self.contains(broker, queue), "no topic on {broker} uses {queue:?}");
         let Some(of_broker) = self.by_broker.get_mut(broker) else { return };
         let Some(used) = of_broker.configs.get_mut(&sort_key(queue)) else { return };
         of_broker.topics -= topics;
@@ -260,6 +261,7 @@ pub(super) struct Encoder<'a> {
 
 impl Encoder<'_> {
     pub(super) fn encode(&self, id: QueueDataId) -> Cow<'_, [u8]> {
+        debug_assert!(self.pool.get(id).is_some(), "{id:?} was never assigned");
         match self.encoded.get(id.index()) {
             Some(bytes) => Cow::Borrowed(bytes),
             None => Cow::Owned(self.pool.get(id).map(self.encode).unwrap_or_default()),

@@ -83,6 +83,7 @@ impl RouteInfo {
     /// Removes the brokers that this registration displaces.
     fn remove_replaced(&mut self, at: Position, plan: &Plan<'_>, r: &Registration, events: &mut Vec<Event>) {
         for (key, cause) in &plan.leaving {
+            debug_assert!(self.live.contains_key(key), "the plan displaces {key:?}, which is not live");
             let Some(live) = self.live.get(key).cloned() else { continue };
             if live.broker == r.broker {
                 // `put_broker` rewrites this broker's slot along with the rest of the group.

@@ -70,6 +70,7 @@ impl RouteInfo {
 
     /// Removes a broker from the live table, the suspensions and the filter servers.
     pub(super) fn forget_live(&mut self, key: &BrokerKey) {
+        debug_assert!(self.live.contains_key(key), "{key:?} is not live");
         let live = self.live.remove(key).map_or(0, |live| {
             self.forget_suspension(&live);
             broker_bytes(key, &live)
@@ -98,6 +99,7 @@ impl RouteInfo {
         let mut wiped = self.wipe_for_missing_masters(at, masterless);
         let mut gone = BTreeSet::new();
         for (name, lowest_before) in touched {
+            debug_assert!(self.groups.contains_key(name), "{name} had a broker, but no group");
             let Some(group) = self.groups.get_mut(name) else { continue };
             group.version = at;
             if group.brokers.is_empty() {

@@ -93,6 +93,7 @@ impl Ring {
     /// Evicts the oldest records until the ring fits both limits.
     pub(super) fn trim(&mut self, records_max: usize, bytes_max: usize) {
         while self.records.len() > records_max || self.bytes > bytes_max {
+            debug_assert!(!self.records.is_empty(), "an empty ring counts {} bytes", self.bytes);
             let Some(oldest) = self.records.pop_front() else { return };
             self.bytes -= oldest.bytes;
         }

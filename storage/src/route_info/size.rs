@@ -35,6 +35,7 @@ impl RouteInfo {
 
     /// Updates the estimate for an item that goes from `before` to `after` bytes.
     pub(super) fn count_bytes(&mut self, before: usize, after: usize) {
+        debug_assert!(before <= self.state_bytes, "{before} bytes were never counted");
         self.state_bytes = (self.state_bytes + after).saturating_sub(before);
     }
 

@@ -21,8 +21,7 @@ impl RouteInfo {
     pub(super) fn topic_records(&self) -> Box<dyn Iterator<Item = Encoded> + Send + '_> {
         let pool = &self.queue_data;
         if self.cluster_version < ClusterVersion::SEVENTH {
-            // A name that fits in a command always encodes.
-            let encoder = pool.encoder(|value| format::encode(RECORD, value).unwrap_or_default());
+            let encoder = pool.encoder(|value| format::encode_stored(RECORD, value));
             return Box::new(self.topics.rows().map(move |topic| encode_expanded(topic, &encoder)));
         }
         let uses = || pool.brokers().flat_map(|broker| pool.uses_of(broker).map(move |used| (broker, used)));

@@ -22,6 +22,7 @@ impl RouteInfo {
         put: &[(&Name, QueueConfig)],
         events: &mut Vec<Event>,
     ) {
+        debug_assert!(put.is_sorted_by(|a, b| a.0 < b.0), "the topics are unsorted or repeated");
         let broker = &self.shared_name(broker);
         let ids = self.queue_data.acquire_each(broker, put.iter().map(|(_, queue)| *queue));
         let names: Vec<&Name> = put.iter().map(|(name, _)| *name).collect();
@@ -64,6 +65,7 @@ impl RouteInfo {
     /// Removes topics from broker groups, and deletes those that are left without queues. `topics` must be
     /// sorted, and each must be on at least one of the groups. The caller must advance the group versions.
     pub(super) fn drop_queues(&mut self, at: Position, topics: &[Name], is_dropped: impl Fn(&Name) -> bool) {
+        debug_assert!(topics.is_sorted_by(|a, b| a < b), "the topics are unsorted or repeated");
         let mut released = Vec::new();
         self.topics.update(&Vec::from_iter(topics), |_, old, new| {
             for &id in old {
@@ -214,6 +216,7 @@ impl RouteInfo {
 
     /// Advances a group's version.
     pub(super) fn touch_group(&mut self, at: Position, broker: &Name) {
+        debug_assert!(self.groups.contains_key(broker), "{broker} has topics, but no group");
         if let Some(group) = self.groups.get_mut(broker) {
             group.version = at;
         }

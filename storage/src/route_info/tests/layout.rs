@@ -194,3 +194,11 @@ fn wide_topics_get_leaves_of_their_own() {
         assert_eq!(Vec::from_iter(table.topics.leaves().map(|leaf| leaf.pairs())), [20, 20]);
     }
 }
+
+#[test]
+#[cfg(debug_assertions)]
+#[should_panic(expected = "no topic on b uses")]
+fn releasing_unknown_queue_data_fails_a_test() {
+    let queue = crate::command::QueueConfig { read: 1, write: 1, perm: 6, sys_flag: 0 };
+    crate::RouteInfo::default().queue_data.release("b", queue, 1);
+}

@@ -10,8 +10,7 @@ use storage::command::{DataVersion, Origin, PutKv, QueueConfig, RetireNode};
 use storage::controller::GroupPhase;
 use storage::files::{Files, SystemFiles};
 use storage::outcome::Event;
-use storage::route_info::BrokerKey;
-use storage::route_info::Section;
+use storage::route_info::{BrokerKey, PermissionOverride, Section};
 use storage::user::Role;
 use storage::{Change, ClusterVersion, Command, RouteInfo};
 use tempfile::TempDir;
@@ -20,7 +19,7 @@ use tokio::time::Instant;
 const FIRST: ClusterVersion = ClusterVersion::FIRST;
 const NEXT: ClusterVersion = ClusterVersion::KNOWN;
 /// The highest cluster version that has fixtures.
-const NEWEST_FIXTURE: u8 = 7;
+const NEWEST_FIXTURE: u8 = 8;
 
 fn command(change: Change) -> Command {
     Command { origin: Origin::default(), change }
@@ -234,7 +233,7 @@ fn assert_fixture_state(table: &RouteInfo, version: u8) {
     }
     if version >= 6 {
         assert_overrides(table);
-        assert_history_sections(table, if version == 6 { 6 } else { 8 });
+        assert_history_sections(table, version);
     }
     if version >= 7 {
         // The first is in the snapshot, and the second in the log.
@@ -249,6 +248,16 @@ fn assert_fixture_state(table: &RouteInfo, version: u8) {
         assert!(
             events.iter().any(|event| matches!(event, Event::TopicNew { topic, .. } if topic == "single"))
         );
+    }
+    if version >= 8 {
+        // An election before the upgrade, one in the snapshot, and one in the log.
+        let offsets = ["broker-b", "broker-p", "broker-q"].map(|name| table.election_offset(name));
+        assert_eq!(offsets, [Some(8_589_934_592), Some(0), Some(0)]);
+        assert_eq!(table.permission_override(&"broker-a".into()), PermissionOverride::Wiped);
+        assert!(table.last_deletion("again").is_some() && table.deleted_at("again") == 0);
+        // The snapshot has a suspension, and the log has its end.
+        let events = table.history_section(Section::Brokers).map(|record| &record.event);
+        assert_eq!(events.filter(|event| matches!(event, Event::Cluster(_))).count(), 2);
     }
 }
 
@@ -266,9 +275,14 @@ fn assert_overrides(table: &RouteInfo) {
     }
 }
 
-fn assert_history_sections(table: &RouteInfo, removals: usize) {
+fn assert_history_sections(table: &RouteInfo, version: u8) {
+    let expected = match version {
+        6 => (14, 6),
+        7 => (14, 8),
+        _ => (15, 11),
+    };
     let events = |section| table.history_section(section).map(|record| &record.event);
-    assert_eq!((events(Section::Admin).count(), events(Section::Removals).count()), (14, removals));
+    assert_eq!((events(Section::Admin).count(), events(Section::Removals).count()), expected);
     let drained = Event::Cluster(Box::new(ClusterEvent::NodeDrained { node: 1, drained: true }));
     assert_eq!(events(Section::Cluster).nth(2), Some(&drained));
     let is_summary =

@@ -75,6 +75,14 @@ fn directory_and_backup_of_version_7_are_served_with_their_history() {
     });
 }
 
+#[test]
+fn directory_and_backup_of_version_8_are_served_with_their_history() {
+    serve_directory_and_backup(8, "7fd7171d3a7c6a3cdb87a2018441c93b", |node, _| {
+        let events = get(node, "history?about=broker-s").to_string();
+        assert!(events.contains("brokerSuspended") && events.contains("in cluster new"), "{events}");
+    });
+}
+
 /// Verifies both fixtures of a cluster version, and calls `check` with a ready node on each. Its second argument
 /// is true for the restored backup.
 fn serve_directory_and_backup(version: u32, state_hash: &str, check: impl Fn(&Node, bool)) {

@@ -85,6 +85,16 @@ check 'a scheduled backup fails' prints 'cannot write' "$BIN" backup --dir "$wor
 check '  which sets its alert off' wait_until 60 has_data "$backup_alert"
 check '  the next one succeeds' "$BIN" backup --dir "$work/backups" --alert-after 3h --addr "$addresses"
 check '  which clears it' wait_until 60 has_data "absent($backup_alert)"
+for node in 1 2 3; do
+  nodes stop "$node" >/dev/null
+  nodes start "$node" >/dev/null
+done
+check 'no alert of a node outlasts a rolling restart' wait_until 60 has_data \
+  'sum(max_over_time(rocketmq_namesrv_alerts[10s])) == 0 and sum(min_over_time(up[10s])) == 3'
+truncate --size 0 "$work"/nodes/3/log/*.log
+check 'an emptied log sets an alert off' wait_until 60 has_data 'ALERTS{alertname="NamesrvAlert",code="disk"}'
+check '  until it is acknowledged' "$BIN" alerts ack disk-3 --for 1h --addr "$addresses"
+check '  which clears it' wait_until 60 has_data 'absent(ALERTS{alertname="NamesrvAlert",code="disk"})'
 nodes kill 2
 nodes kill 3
 check 'two dead nodes set the alerts off' all_have_data \

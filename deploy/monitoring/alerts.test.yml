@@ -392,3 +392,24 @@ tests:
       - expr: count by (job) (ALERTS{alertname="NamesrvBackupTooOld"})
         eval_time: 150m
         exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvAlert
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_alerts{job="namesrv-a",instance="1",code="link-to-node"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_alerts{job="namesrv-a",instance="1",code="of-a-later-release"}', values: 1x30}
+      - {series: 'up{job="namesrv-a",instance="2"}', values: 1x30}
+      # A slow rolling restart, and an alert that has a rule of its own.
+      - {series: 'rocketmq_namesrv_alerts{job="namesrv-b",instance="1",code="link-to-node"}', values: 1x10 0x19}
+      - {series: 'rocketmq_namesrv_alerts{job="namesrv-b",instance="1",code="unreached"}', values: 1x10 0x19}
+      - {series: 'up{job="namesrv-b",instance="2"}', values: 0x4 1x25}
+      - {series: 'up{job="namesrv-b",instance="3"}', values: 1x5 0x3 1x20}
+      - {series: 'rocketmq_namesrv_alerts{job="namesrv-b",instance="1",code="disk-space"}', values: 1x30}
+      # A node that is down hides no other alert.
+      - {series: 'rocketmq_namesrv_alerts{job="namesrv-c",instance="1",code="disk"}', values: 1x30}
+      - {series: 'up{job="namesrv-c",instance="2"}', values: 0x30}
+    alert_rule_test: [{alertname: NamesrvAlert, eval_time: 2m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (count_over_time(ALERTS{alertname="NamesrvAlert",alertstate="firing"}[30m]))
+        eval_time: 25m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 2}, {labels: '{job="namesrv-c"}', value: 1}]

@@ -271,6 +271,18 @@ groups:
           summary: "The controller of {{ $labels.job }} refuses brokers that it does not know."
           description: "See docs/controller.md."
 
+      # Every alert of `status` that has no rule above, including those of later releases. While a node is down, the others'
+      # alerts about reaching it would only repeat NamesrvDown.
+      - alert: NamesrvAlert
+        expr: |
+          rocketmq_namesrv_alerts{code!~"leader-changes|no-leader|state-mismatch|state-limit|disk-space|connection-limit|credentials-.*|eviction-guard|no-master|single-copy|unclean-election|failover-suspended|refused-brokers"} > 0
+            unless (rocketmq_namesrv_alerts{code=~"link-to-node|unreached"} and on (job) up == 0)
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has the alert {{ $labels.code }}."
+          description: "raft-namesrv alerts says what is wrong; see docs/runbooks/alerts.md."
+
       # Silent until `backup --alert-after` has run. The ranges bridge restarts, during which a node exports nothing or old values.
       - alert: NamesrvBackupTooOld
         expr: |

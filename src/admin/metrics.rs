@@ -1,6 +1,7 @@
 //! Metrics in the Prometheus text format. Each scrape reads the components' counters. No label has a
 //! client-controlled value, such as a topic or an address.
 
+mod alerts;
 mod consensus;
 mod controller;
 mod disk;
@@ -65,6 +66,7 @@ impl Collector for NodeMetrics {
         let running = &self.running;
         let status = running.node.status();
         node(&mut out, &status, &Readiness::of(running))?;
+        alerts::write(&mut out, running, &status)?;
         consensus::write(&mut out, &running.node, &status)?;
         versions(&mut out, &status)?;
         self.disk.write(&mut out)?;

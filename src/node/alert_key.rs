@@ -4,6 +4,7 @@ use raft::{AlertKey, NodeId};
 use std::fmt;
 
 pub(crate) const STATE_MISMATCH: &str = "state-mismatch";
+pub(crate) const SAME_ADDRESS: &str = "same-address";
 
 /// The key of a cluster alert, encoded as `code` or `code-node`. Reports of the same cause from different
 /// nodes map to the same key.
@@ -34,6 +35,7 @@ impl ClusterKey {
             | AlertKey::Fenced
             | AlertKey::DirectoryOf(_)
             | AlertKey::IncarnationOf(_) => ("identity".to_owned(), node),
+            AlertKey::Unknown(key) if key == SAME_ADDRESS => (key.clone(), None),
             AlertKey::Unknown(key) => {
                 let Self { code, node: named } = Self::decode(&key.replace(' ', "-"));
                 (code, named.or(node))

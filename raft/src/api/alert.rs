@@ -212,7 +212,10 @@ impl AlertKey {
         candidates.find(|key| key.to_string() == encoded).unwrap_or_else(|| Self::Unknown(encoded.to_owned()))
     }
 
-    fn all(id: NodeId, credentials: &str) -> [Self; 39] {
+    /// Returns one key of each kind.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn all(id: NodeId, credentials: &str) -> [Self; 39] {
         [
             Self::NoLeader,
             Self::Unreached,

@@ -4,7 +4,7 @@
 use super::alerts::AlertView;
 use super::links;
 use crate::node::acknowledgments::cluster_key;
-use crate::node::alert_key::{ClusterKey, STATE_MISMATCH};
+use crate::node::alert_key::{ClusterKey, SAME_ADDRESS, STATE_MISMATCH};
 use crate::node::status::MemberView;
 use crate::node::status::StatusView;
 use raft::AlertKey;
@@ -252,7 +252,7 @@ fn same_address(a: &StatusView, b: &StatusView) -> Option<AlertView> {
         "nodes {} and {} both publish {address} for clients: give each its own advertiseAddress",
         a.node_id, b.node_id
     );
-    Some(AlertView::new("same-address", text))
+    Some(AlertView::new(SAME_ADDRESS, text))
 }
 
 #[cfg(test)]

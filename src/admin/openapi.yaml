@@ -1165,7 +1165,7 @@ components:
       type: string
       x-extensible-enum: [
         lost, no-master, address-clash, held, frozen, overdue, single-copy, write-wiped, replica-lost, paused, drained,
-        excluded,
+        excluded, one-node,
       ]
 
     MarkInfo:
@@ -1256,6 +1256,7 @@ components:
               - required: [marks]
                 properties:
                   marks: {$ref: "#/components/schemas/Marks", description: "Those of the process alone"}
+                  onlyNode: {type: integer, description: "With the mark `one-node`, the ID of that node"}
         lost:
           description: The processes that died within the last hour and have not returned, as they were last registered
           type: array

@@ -4,8 +4,13 @@ use super::http::{self, SURVEY_TIMEOUT};
 use super::probe::parse_address;
 use super::{Failure, output};
 use crate::admin::api::StatusView;
+use crate::admin::fleet::FleetView;
+use crate::util::phrases::first_of;
 use hyper::Method;
 use std::time::Duration;
+
+/// The number of brokers that a warning names.
+const LISTED_MAX: usize = 5;
 
 /// Flags of `drain`.
 #[derive(Debug, clap::Args)]
@@ -42,8 +47,15 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     if let Some(risk) = risk.as_ref().filter(|_| args.require_quorum) {
         return Err(Failure::refused(format!("not drained: {risk}")));
     }
+    // The drain disconnects the brokers, so ask first. An older node, or one without a leader, knows of none.
+    let fleet: Option<FleetView> = if args.undo {
+        None
+    } else {
+        let path = "/api/v1/fleet?marked=true";
+        http::api_at(&args.http, Method::GET, path, String::new(), timeout.min(SURVEY_TIMEOUT)).await.ok()
+    };
     let status: StatusView = http::api_at(&args.http, method, "/api/v1/drain", body, timeout).await?;
-    if let Some(risk) = &risk {
+    for risk in risk.into_iter().chain(fleet.and_then(|fleet| broker_risk(&fleet, status.node_id))) {
         output::warning(&format!("warning: {risk}"));
     }
     if args.json {
@@ -55,6 +67,22 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         (true, true) => "is drained: it has no clients, and remains the leader until another voter is ready",
     };
     Ok(output::line(&format!("node {} {now}", status.node_id))?)
+}
+
+/// Names the brokers that are connected to this node alone, if there are any.
+fn broker_risk(fleet: &FleetView, node: u64) -> Option<String> {
+    let members =
+        fleet.groups.iter().flat_map(|group| group.members.iter().map(|member| (&group.broker, member)));
+    let alone = members.filter(|(_, member)| member.only_node == Some(node));
+    let alone: Vec<String> =
+        alone.map(|(broker, member)| format!("{broker} at {}", member.address)).collect();
+    let listed = first_of(alone.get(..LISTED_MAX).unwrap_or(&alone), alone.len());
+    (!alone.is_empty()).then(|| {
+        format!(
+            "{listed} had no connection to another node. Unless a load balancer moves such a broker, it leaves the routes \
+             at its timeout: add the other nodes to its namesrvAddr, or undo the drain"
+        )
+    })
 }
 
 /// Returns the reason, if any, that stopping the node at `address` may lose the majority.

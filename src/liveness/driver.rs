@@ -2,6 +2,7 @@
 //! events, messaging and proposals.
 
 mod probes;
+mod sole_sessions;
 
 use super::messages::{LeaderAnswer, Message, Reply, ReportAnswer, TableStatus, decode, encode};
 use super::probe_addresses::OwnAddresses;

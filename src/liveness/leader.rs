@@ -11,6 +11,7 @@ use super::messages::{
 use super::nodes::Nodes;
 use super::removals::Removals;
 use super::sessions::KeyedHasher;
+use super::sole_sessions::SoleSessions;
 use super::{RegistrationStatus, Strength, suspensions};
 use crate::limits::REMOVALS_MAX;
 use raft::NodeId;
@@ -37,6 +38,7 @@ pub(super) struct Leader {
     pub(super) leases: Leases,
     pub(super) disconnects: Disconnects,
     pub(super) removals: Removals,
+    pub(super) sole_sessions: SoleSessions,
     /// Set once every voter has sent a full report or been found unreachable. No decisions are made before
     /// that.
     decides: bool,

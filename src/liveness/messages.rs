@@ -3,6 +3,7 @@
 
 use super::{RegistrationStatus, Strength, Survey};
 use bytes::Bytes;
+use raft::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use storage::Position;
@@ -34,6 +35,8 @@ pub(super) enum Message {
     SurveyWithLostLogs(Vec<Name>),
     /// Like `Report`, from a sender that has findings. Since cluster version 8.
     ReportWithFindings(Report, Findings),
+    /// The sender asks the leader which brokers have stayed at a single node. Since cluster version 8.
+    SoleSessions,
 }
 
 impl Message {
@@ -74,6 +77,7 @@ pub(super) enum Reply {
     Survey(Survey),
     Held(Vec<BrokerKey>),
     SurveyWithLostLogs(Survey, Vec<bool>),
+    SoleSessions(Vec<(BrokerKey, NodeId)>),
 }
 
 /// One element of the ordered stream that a process sends to a leader.
@@ -255,6 +259,7 @@ mod tests {
             (Message::Probe(probe), "0103010904"),
             (Message::Ping, "010302"),
             (Message::IdleTimes, "010303"),
+            (Message::SoleSessions, "010308"),
         ];
         let mut wrong = String::new();
         for (message, golden) in cases {
@@ -273,6 +278,7 @@ mod tests {
                 "0103000101050603016303613a3100fb2c0101016303613a3101016303613a310201016303613a31",
             ),
             (Reply::Received, "010301"),
+            (Reply::SoleSessions(vec![(broker.clone(), 2)]), "01030701016303613a3102"),
             (Reply::IdleTimes(vec![(broker, 250)]), "01030201016303613a31fa"),
             (Reply::Refused, "010303"),
         ];

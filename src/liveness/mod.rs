@@ -10,6 +10,8 @@
 //! `freezes` judges the probes that a node sends to its brokers. Its findings go to the leader, where `suspensions`
 //! draws the conclusions.
 //!
+//! `sole_sessions` finds brokers that know a single node, for operators.
+//!
 //! `replicas` tracks the heartbeats of brokers in controller mode, on the same clock. The controller draws
 //! the conclusions.
 
@@ -28,6 +30,7 @@ mod removals;
 mod replicas;
 mod reporter;
 mod sessions;
+mod sole_sessions;
 mod suspensions;
 mod tracker;
 

@@ -150,7 +150,14 @@ impl Nodes {
 
     /// Returns whether a broker has a session on any reachable node.
     pub(super) fn has_session(&self, broker: &BrokerKey) -> bool {
-        self.reachable().any(|view| view.sessions.contains_key(broker))
+        self.with_session(broker).next().is_some()
+    }
+
+    /// Returns the reachable nodes on which a broker has a session.
+    pub(super) fn with_session(&self, broker: &BrokerKey) -> impl Iterator<Item = NodeId> {
+        let views =
+            self.views.iter().filter(|(_, view)| view.reachable && view.sessions.contains_key(broker));
+        views.map(|(node, _)| *node)
     }
 
     /// Returns whether every other member that is reachable or still expected to report has answered a probe.

@@ -53,7 +53,7 @@ pub(super) struct Tracker {
     pub(super) peers: Peers,
     guard: Guard,
     /// Present while this node is the leader.
-    leader: Option<Leader>,
+    pub(super) leader: Option<Leader>,
     term: u64,
     /// The index up to which liveness has processed the table.
     followed: u64,
@@ -309,7 +309,12 @@ impl Tracker {
                 let flags = survey.lost_logs();
                 Reply::SurveyWithLostLogs(survey, flags)
             }
-            Message::IdleTimes | Message::Held if self.leader.is_none() || table.is_none() => Reply::Refused,
+            Message::IdleTimes | Message::Held | Message::SoleSessions
+                if self.leader.is_none() || table.is_none() =>
+            {
+                Reply::Refused
+            }
+            Message::SoleSessions => Reply::SoleSessions(self.sole_sessions()),
             Message::Held => Reply::Held(self.held().cloned().collect()),
             Message::IdleTimes => Reply::IdleTimes(self.idle_times().into_iter().collect()),
         }
@@ -456,6 +461,11 @@ impl Tracker {
     /// Returns the held brokers, or `None` if this node is not the leader.
     pub(super) fn held_if_leading(&self) -> Option<Vec<BrokerKey>> {
         self.leader.is_some().then(|| self.held().cloned().collect())
+    }
+
+    /// Returns the brokers that have stayed at one of several ready nodes. Empty except on the leader.
+    pub(super) fn sole_sessions(&self) -> Vec<(BrokerKey, NodeId)> {
+        self.leader.iter().flat_map(|leader| leader.sole_sessions.lasting(self.clock.now.running)).collect()
     }
 
     /// Returns the guard's status and the counters.

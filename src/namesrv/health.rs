@@ -14,6 +14,7 @@ use super::view_clashes;
 use crate::liveness::Liveness;
 
 use losses::{Loss, LostProcess};
+use raft::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::RouteInfo;
@@ -33,15 +34,21 @@ pub(crate) struct Observations {
     pub(crate) idle_ms: BTreeMap<BrokerKey, u64>,
     /// The brokers held by the mass eviction guard; `None` if the leader did not answer.
     pub(crate) held: Option<BTreeSet<BrokerKey>>,
+    /// The brokers that have stayed at one of several ready nodes, with that node.
+    pub(crate) only_nodes: BTreeMap<BrokerKey, NodeId>,
 }
 
 impl Observations {
     pub(crate) async fn collect(liveness: &Liveness, deadline: Instant) -> Self {
-        let (idle_ms, held) = tokio::join!(liveness.idle_times(deadline), liveness.held(deadline));
-        Self { idle_ms, held: held.map(BTreeSet::from_iter) }
+        let (idle_ms, held, only_nodes) = tokio::join!(
+            liveness.idle_times(deadline),
+            liveness.held(deadline),
+            liveness.sole_sessions(deadline)
+        );
+        Self { idle_ms, held: held.map(BTreeSet::from_iter), only_nodes }
     }
 
-    /// Returns the marks of one process.
+    /// Returns the marks that say that a process may be dead.
     pub(crate) fn marks(&self, table: &RouteInfo, key: &BrokerKey) -> Vec<Mark> {
         let times = self.idle_ms.get(key).zip(table.live(key));
         let is_overdue =
@@ -93,6 +100,8 @@ pub(crate) struct MemberHealth {
     pub(crate) idle_ms: Option<u64>,
     pub(crate) timeout_ms: u64,
     pub(crate) marks: Vec<Mark>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) only_node: Option<NodeId>,
 }
 
 /// Returns all broker names, sorted. `unix_ms` is the current time.
@@ -116,14 +125,20 @@ fn group(
     let member = |(id, address): &(i64, Name)| {
         let key = table.broker_key(broker, address)?;
         let live = table.live(&key)?;
+        let only_node = seen.only_nodes.get(&key).copied();
         Some(MemberHealth {
             id: *id,
             address: address.clone(),
             ha_address: live.ha_address.clone(),
             idle_ms: seen.idle_ms.get(&key).copied(),
             timeout_ms: live.timeout_ms,
-            marks: [present([(clashing.contains(address), Mark::AddressClash)]), seen.marks(table, &key)]
-                .concat(),
+            marks: [
+                present([(clashing.contains(address), Mark::AddressClash)]),
+                seen.marks(table, &key),
+                present([(only_node.is_some(), Mark::OneNode)]),
+            ]
+            .concat(),
+            only_node,
         })
     };
     let members: Vec<_> =

@@ -10,6 +10,7 @@ mod launch;
 mod pod;
 mod publication;
 mod settings_mismatch;
+mod sole_sessions;
 mod tcp_brokers;
 
 pub(crate) use launch::Launch;

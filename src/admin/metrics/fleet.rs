@@ -8,9 +8,10 @@ use std::fmt;
 
 pub(super) fn write(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::Result {
     let table = &running.node.table();
-    // A scrape must not wait for the leader, which alone knows the held and the overdue brokers.
+    // A scrape must not wait for the leader, so the marks that only it knows are left out.
     let groups = fleet::groups(running, table, &Observations::default());
-    let marks = Mark::ALL.into_iter().filter(|mark| !matches!(mark, Mark::Held | Mark::Overdue));
+    let marks =
+        Mark::ALL.into_iter().filter(|mark| !matches!(mark, Mark::Held | Mark::Overdue | Mark::OneNode));
     let count = |mark: Mark| {
         let label = serde_json::json!(mark).as_str().unwrap_or_default().replace('-', "_");
         (label, groups.iter().filter(|group| group.marks.contains(&mark)).count() as u64)

@@ -18,6 +18,7 @@ pub(crate) enum Mark {
     Paused,
     Drained,
     Excluded,
+    OneNode,
     /// A mark of a newer release.
     #[serde(other)]
     Unknown,
@@ -44,7 +45,7 @@ pub(crate) struct MarkInfo {
 }
 
 impl Mark {
-    pub(crate) const ALL: [Self; 12] = [
+    pub(crate) const ALL: [Self; 13] = [
         Self::Lost,
         Self::NoMaster,
         Self::AddressClash,
@@ -57,11 +58,13 @@ impl Mark {
         Self::Paused,
         Self::Drained,
         Self::Excluded,
+        Self::OneNode,
     ];
 
-    /// Returns whether a healthy fleet can have this mark. An exclusion is often meant to last.
+    /// Returns whether a healthy fleet can have this mark. An exclusion is often meant to last, and a load balancer
+    /// connects a broker to one node.
     pub(crate) fn is_healthy(self) -> bool {
-        self == Self::Excluded
+        matches!(self, Self::Excluded | Self::OneNode)
     }
 
     pub(crate) fn text(self) -> &'static str {
@@ -78,6 +81,7 @@ impl Mark {
             Self::Paused => "elections paused",
             Self::Drained => "drained",
             Self::Excluded => "replica excluded",
+            Self::OneNode => "connected to one node",
             Self::Unknown => "unknown mark",
         }
     }
@@ -94,6 +98,7 @@ impl Mark {
             Self::Paused => (Level::Warn, "with paused elections"),
             Self::Drained => (Level::Info, self.text()),
             Self::Excluded => (Level::Info, "with an excluded replica"),
+            Self::OneNode => (Level::Info, self.text()),
             Self::Unknown => (Level::Warn, "marked"),
         };
         let [text, phrase, meaning] = [self.text(), phrase, self.meaning()].map(str::to_owned);
@@ -120,6 +125,9 @@ impl Mark {
             Self::Paused => "An operator has paused the elections, so a dead master is not replaced.",
             Self::Drained => "Producers send elsewhere, and consumers still read the backlog.",
             Self::Excluded => "An operator keeps a replica from becoming the master.",
+            Self::OneNode => {
+                "A process leaves the routes if its only node stops, unless a load balancer moves it. Check its namesrvAddr."
+            }
             Self::Unknown => "A newer release reports this mark.",
         }
     }

@@ -119,7 +119,7 @@ fn name_that_died_is_lost_for_an_hour_but_one_that_left_is_not() {
 #[test]
 fn name_has_the_marks_of_its_processes() {
     let idle_ms = [(key("a:1"), 72_000), (key("b:1"), 72_001), (key("b:2"), 200_000)].into();
-    let seen = Observations { idle_ms, held: Some([key("b:2")].into()) };
+    let seen = Observations { idle_ms, held: Some([key("b:2")].into()), ..Observations::default() };
     assert_eq!(Fleet::new().marks_at(&seen, NOW_MS), "b: held by the eviction guard, heartbeat overdue");
 }
 

@@ -5,6 +5,7 @@ use crate::client::{Client, registration, request};
 use crate::process::{Node, Play, metric, until, until_broker_count};
 use raft_namesrv::wire::codes::request as code;
 use serde_json::{Value, json};
+use std::time::{Duration, Instant};
 
 fn has_mark(marked: &Value, broker: &str, mark: &str) -> bool {
     let mut items = marked.as_array().unwrap().iter();
@@ -212,4 +213,32 @@ fn route_of_a_node_without_a_leader_is_flagged() {
     nodes.truncate(1);
     eventually(&nodes[0], "route orders --no-discover", |route| route.stderr.contains("may be out of date"));
     assert_eq!(succeed(&nodes[0], "route orders --no-discover --json").json()[0]["stale"], true);
+}
+
+#[test]
+#[ignore = "takes over two minutes; CI runs it"]
+fn broker_at_one_of_three_nodes_is_marked_and_the_drain_of_that_node_warns() {
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = three_nodes(dir.path(), &["-DhttpTrustLoopback=true"]);
+    let mut brokers: Vec<_> =
+        nodes.iter().map(|node| Broker::master(node, "everywhere", "10.0.0.1:1", &["orders"])).collect();
+    let begun = Instant::now();
+    let mut alone = Broker::master(&nodes[1], "alone", "10.0.0.2:1", &["orders"]);
+    while !attempt(&nodes[0], "status").stdout.contains("alone: connected to one node") {
+        assert!(begun.elapsed().as_secs() < 300, "the broker is not marked");
+        // The nodes close idle connections.
+        brokers.iter_mut().chain([&mut alone]).for_each(|broker| broker.register(&["orders"]));
+        std::thread::sleep(Duration::from_secs(2));
+    }
+    assert!(begun.elapsed().as_secs() >= 115);
+    for node in &nodes {
+        succeed(node, "status --check-brokers").line("brokers: 1 of 2 broker names marked");
+    }
+    let drained = super::execute(&format!("drain --http {}", nodes[1].http()));
+    assert!(
+        drained.code == 0 && drained.stderr.contains("alone at 10.0.0.2:1 had no connection"),
+        "{drained:?}"
+    );
+    let other = super::execute(&format!("drain --http {}", nodes[2].http()));
+    assert!(other.code == 0 && !other.stderr.contains("alone"), "{other:?}");
 }

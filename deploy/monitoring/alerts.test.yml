@@ -413,3 +413,14 @@ tests:
       - expr: count by (job) (count_over_time(ALERTS{alertname="NamesrvAlert",alertstate="firing"}[30m]))
         eval_time: 25m
         exp_samples: [{labels: '{job="namesrv-a"}', value: 2}, {labels: '{job="namesrv-c"}', value: 1}]
+
+  - name: NamesrvBrokerConflict
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_broker_names_marked{job="namesrv-a",instance="1",mark="conflict"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_broker_names_marked{job="namesrv-b",instance="1",mark="drained"}', values: 1x30}
+    alert_rule_test: [{alertname: NamesrvBrokerConflict, eval_time: 1m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvBrokerConflict",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]

@@ -199,6 +199,15 @@ groups:
           summary: "A view of {{ $labels.job }} maps two brokers to one address, so it applies to neither."
           description: "raft-namesrv brokers shows them; map each to its own port."
 
+      - alert: NamesrvBrokerConflict
+        expr: |
+          max by (job) (rocketmq_namesrv_broker_names_marked{mark="conflict"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Two brokers of {{ $labels.job }} keep displacing each other in the routes."
+          description: "raft-namesrv status names both, and the setting to change."
+
       - alert: NamesrvDrainForgotten
         expr: |
           max by (job) (rocketmq_namesrv_broker_names_marked{mark="drained"}) > 0

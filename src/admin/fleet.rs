@@ -135,7 +135,9 @@ pub(super) async fn views(
 }
 
 pub(super) async fn observe(running: &RunningNode) -> Observations {
-    Observations::collect(&running.liveness, Instant::now() + LEADER_TIMEOUT).await
+    running
+        .service
+        .with_twins(Observations::collect(&running.liveness, Instant::now() + LEADER_TIMEOUT).await)
 }
 
 pub(super) fn groups(running: &RunningNode, table: &RouteInfo, seen: &Observations) -> Vec<GroupHealth> {

@@ -1164,8 +1164,8 @@ components:
       description: Something about a broker name or process that an operator should see. `Fleet.legend` explains each.
       type: string
       x-extensible-enum: [
-        lost, no-master, address-clash, held, frozen, overdue, single-copy, write-wiped, replica-lost, paused, drained,
-        excluded, one-node,
+        conflict, lost, no-master, address-clash, held, frozen, overdue, single-copy, write-wiped, replica-lost, paused,
+        drained, excluded, one-node,
       ]
 
     MarkInfo:
@@ -1236,7 +1236,7 @@ components:
         names: {type: array, items: {type: string}, description: "The first 20"}
 
     BrokerGroup:
-      description: A broker name. It has no members if it is only drained, controlled or lost.
+      description: A broker name. It has no members if it is only drained, controlled, displaced or lost.
       type: object
       required: [broker, cluster, topics, marks, drainedBy, drainedUnixMs, members, lost]
       properties:
@@ -1247,6 +1247,7 @@ components:
         drainedBy: {type: [string, "null"], description: "Who drained it"}
         drainReason: {type: string, description: "Why, if they said so"}
         drainedUnixMs: {type: [integer, "null"], description: "When it was drained"}
+        conflict: {type: string, description: "With the mark `conflict`, the two brokers and the setting to change"}
         members:
           description: The registered processes
           type: array

@@ -15,7 +15,7 @@ use crate::namesrv::operations::{Operation, Verb};
 use crate::util::near_miss::hint;
 use clap::Subcommand;
 use hyper::{Method, StatusCode};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const HEADER: [&str; 8] = ["CLUSTER", "BROKER", "ID", "ADDRESS", "IDLE", "TIMEOUT", "TOPICS", "STATE"];
@@ -150,6 +150,10 @@ async fn list(selected: Option<&str>, target: &Target) -> Result<(), Failure> {
         groups.clone().filter_map(|group| Some((&*group.broker, group.drain_reason.as_deref()?))).collect();
     let worst: BTreeMap<&str, &Mark> =
         groups.clone().filter_map(|group| Some((&*group.broker, group.marks.iter().min()?))).collect();
+    let conflicts: BTreeSet<_> = groups.clone().filter_map(|group| group.conflict.as_ref()).collect();
+    for conflict in conflicts {
+        output::warning(&format!("warning: {conflict}"));
+    }
     let mut rows: Vec<_> = brokers
         .iter()
         .map(|broker| process_row(broker, unmarked, reasons.get(&*broker.process.broker).copied()))

@@ -1,9 +1,11 @@
 //! The health of brokers and topics. Every command and the web page get their marks from here.
 
+mod conflicts;
 mod losses;
 mod mark;
 mod topics;
 
+pub(crate) use conflicts::ENDED_AFTER_MS as CONFLICT_ENDED_AFTER_MS;
 pub(crate) use mark::{Mark, MarkInfo};
 pub(crate) use topics::{
     StrandedZone, TopicClass, TopicSample, accepts_writes, is_writable, stranded_zones, unwritable_topics,
@@ -17,6 +19,7 @@ use losses::{Loss, LostProcess};
 use raft::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use storage::RouteInfo;
 use storage::command::Name;
 use storage::directives::Directive;
@@ -28,7 +31,7 @@ use tokio::time::Instant;
 /// is half of the default timeout.
 const OVERDUE_PERCENT: u64 = 60;
 
-/// What only the leader knows about the brokers.
+/// What the tables do not say about the brokers. Only the leader knows most of it.
 #[derive(Debug, Default)]
 pub(crate) struct Observations {
     pub(crate) idle_ms: BTreeMap<BrokerKey, u64>,
@@ -36,6 +39,8 @@ pub(crate) struct Observations {
     pub(crate) held: Option<BTreeSet<BrokerKey>>,
     /// The brokers that have stayed at one of several ready nodes, with that node.
     pub(crate) only_nodes: BTreeMap<BrokerKey, NodeId>,
+    /// The brokers that exist twice, with their hosts, as this node sees them.
+    pub(crate) twins: BTreeMap<BrokerKey, BTreeSet<IpAddr>>,
 }
 
 impl Observations {
@@ -45,7 +50,7 @@ impl Observations {
             liveness.held(deadline),
             liveness.sole_sessions(deadline)
         );
-        Self { idle_ms, held: held.map(BTreeSet::from_iter), only_nodes }
+        Self { idle_ms, held: held.map(BTreeSet::from_iter), only_nodes, twins: BTreeMap::new() }
     }
 
     /// Returns the marks that say that a process may be dead.
@@ -63,7 +68,7 @@ fn present<const N: usize>(marks: [(bool, Mark); N]) -> Vec<Mark> {
     marks.into_iter().filter_map(|(applies, mark)| applies.then_some(mark)).collect()
 }
 
-/// A broker name. It has no members if it is only drained, controlled or lost.
+/// A broker name. It has no members if it is only drained, controlled, displaced or lost.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct GroupHealth {
@@ -79,14 +84,22 @@ pub(crate) struct GroupHealth {
     pub(crate) members: Vec<MemberHealth>,
     #[serde(default)]
     pub(crate) lost: Vec<LostProcess>,
+    /// Names the brokers in a conflict, and the setting to change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) conflict: Option<String>,
 }
 
 impl GroupHealth {
-    /// Formats the marks, and the addresses of the lost processes.
+    /// Formats the marks, the addresses of the lost processes, and a conflict.
     pub(crate) fn state(&self) -> String {
         let addresses: Vec<&str> = self.lost.iter().map(|lost| &*lost.address).collect();
         let marks = Mark::list_with_reason(&self.marks, self.drain_reason.as_deref());
-        if addresses.is_empty() { marks } else { format!("{marks} (last at {})", addresses.join(", ")) }
+        let state =
+            if addresses.is_empty() { marks } else { format!("{marks} (last at {})", addresses.join(", ")) };
+        match &self.conflict {
+            Some(conflict) => format!("{state}: {conflict}"),
+            None => state,
+        }
     }
 }
 
@@ -107,11 +120,16 @@ pub(crate) struct MemberHealth {
 /// Returns all broker names, sorted. `unix_ms` is the current time.
 pub(crate) fn groups(table: &RouteInfo, seen: &Observations, unix_ms: u64) -> Vec<GroupHealth> {
     let losses = losses::by_name(table, unix_ms);
+    let mut conflicts = conflicts::by_name(table, unix_ms);
+    conflicts.extend(conflicts::of_twins(table, &seen.twins));
     let clashing = table.address_views().flat_map(|(_, view)| view_clashes::clashing(table, view)).collect();
     let mut names: BTreeSet<&Name> = table.groups().map(|(name, _)| name).collect();
-    names.extend(table.drains().map(|(name, _)| name).chain(losses.keys().copied()));
+    names.extend(table.drains().map(|(name, _)| name).chain(losses.keys().chain(conflicts.keys()).copied()));
     names.extend(table.controlled_groups().filter(|_| table.is_controller()).map(|(name, _)| name));
-    names.into_iter().map(|name| group(table, seen, name, losses.get(name), &clashing)).collect()
+    names
+        .into_iter()
+        .map(|name| group(table, seen, name, losses.get(name), conflicts.remove(name), &clashing))
+        .collect()
 }
 
 fn group(
@@ -119,6 +137,7 @@ fn group(
     seen: &Observations,
     broker: &Name,
     loss: Option<&Loss<'_>>,
+    conflict: Option<String>,
     clashing: &BTreeSet<&Name>,
 ) -> GroupHealth {
     let registered = table.group(broker);
@@ -150,6 +169,7 @@ fn group(
         Some(table.controlled_group(broker)).filter(|group| table.is_controller() && !group.is_absent());
     let is_excluded = |id: &i64| table.directive(broker, Directive::Exclude(*id)).is_some();
     let own = present([
+        (conflict.is_some(), Mark::Conflict),
         (!lost.is_empty() && registered.is_none(), Mark::Lost),
         (!has_master(table, broker), Mark::NoMaster),
         (is_single_copy(table, broker, has_lost_replica && members.len() == 1), Mark::SingleCopy),
@@ -174,6 +194,7 @@ fn group(
             .filter(|text| !text.is_empty()),
         members,
         lost,
+        conflict,
     }
 }
 

@@ -48,6 +48,7 @@ const drainDetails = ({ drainedBy, drainedUnixMs, drainReason }) => [
 /** @type {(group: Group) => Content} */
 const markNotices = (group) => bySeverity(group.marks).map(({ id, level, text, meaning }) =>
   notice(level, element('strong', { class: 'sentence' }, `${text}.`), ' ', meaning, id === 'drained' && drainDetails(group),
+    id === 'conflict' && group.conflict && ` ${group.conflict}.`,
     id.endsWith('lost') && group.lost?.map(({ id, address }) => ` The ${role(id)} was at ${address}.`)));
 
 /** @type {(place: Place, group: Group) => Content} */

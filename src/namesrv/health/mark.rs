@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Mark {
+    Conflict,
     Lost,
     NoMaster,
     AddressClash,
@@ -45,7 +46,8 @@ pub(crate) struct MarkInfo {
 }
 
 impl Mark {
-    pub(crate) const ALL: [Self; 13] = [
+    pub(crate) const ALL: [Self; 14] = [
+        Self::Conflict,
         Self::Lost,
         Self::NoMaster,
         Self::AddressClash,
@@ -69,6 +71,7 @@ impl Mark {
 
     pub(crate) fn text(self) -> &'static str {
         match self {
+            Self::Conflict => "conflict",
             Self::Lost => "lost",
             Self::NoMaster => "no master",
             Self::AddressClash => "address clash in a view",
@@ -88,6 +91,7 @@ impl Mark {
 
     pub(crate) fn info(self) -> MarkInfo {
         let (level, phrase) = match self {
+            Self::Conflict => (Level::Bad, "in a conflict"),
             Self::NoMaster => (Level::Bad, "without a master"),
             Self::AddressClash => (Level::Bad, "with an address clash"),
             Self::Lost | Self::Held | Self::Frozen => (Level::Bad, self.text()),
@@ -107,6 +111,9 @@ impl Mark {
 
     fn meaning(self) -> &'static str {
         match self {
+            Self::Conflict => {
+                "Two processes share part of an identity, and keep displacing each other in the routes."
+            }
             Self::Lost => "The last process died within the past hour, and its queues have left the routes.",
             Self::NoMaster => "Producers cannot send to a broker name that has no master.",
             Self::AddressClash => {

@@ -21,6 +21,11 @@ use tokio::time::{Instant, timeout};
 const VERSION_WAIT: Duration = Duration::from_secs(1);
 
 impl Service {
+    /// Adds what only this node's registrations show.
+    pub(crate) fn with_twins(&self, seen: Observations) -> Observations {
+        Observations { twins: self.registrar.twins(), ..seen }
+    }
+
     pub(super) fn operate(
         &self,
         source: Source<'_>,

@@ -242,3 +242,29 @@ fn broker_at_one_of_three_nodes_is_marked_and_the_drain_of_that_node_warns() {
     let other = super::execute(&format!("drain --http {}", nodes[2].http()));
     assert!(other.code == 0 && !other.stderr.contains("alone"), "{other:?}");
 }
+
+#[test]
+fn brokers_with_a_copied_configuration_are_marked() {
+    for (name, address, expected) in [
+        ("broker-a", "10.0.0.2:1", "10.0.0.1:1 and 10.0.0.2:1 both register as broker-a id 0"),
+        ("broker-b", "10.0.0.1:1", "both register the address 10.0.0.1:1; correct brokerIP1"),
+        ("broker-a", "10.0.0.1:1", "two processes, from 127.0.0.1, register as broker-a id 0"),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let node = single_node(dir.path(), &[]);
+        let mut brokers = [
+            Broker::master(&node, "broker-a", "10.0.0.1:1", &["orders"]),
+            Broker::master(&node, name, address, &["orders"]),
+        ];
+        assert!(!attempt(&node, "status").stdout.contains("conflict"), "a move or a rename");
+        for _ in 0..4 {
+            for (broker, version) in brokers.iter_mut().zip([10, 20]) {
+                broker.data_version = version;
+                broker.register(&["orders"]);
+            }
+        }
+        assert_marked(&node, name, "orders", "conflict", "conflict");
+        assert!(attempt(&node, "status").line("  broker-a: conflict").contains(expected));
+        assert!(attempt(&node, "brokers").stderr.contains(expected));
+    }
+}

@@ -37,6 +37,7 @@ mod pending;
 mod permissions;
 mod received;
 mod topic_flapping;
+mod twins;
 
 pub(super) use pending::{Arrival, begin};
 
@@ -52,10 +53,14 @@ use conflict_log::ConflictLog;
 use digest_cache::DigestCache;
 use implausible_addresses::ImplausibleAddresses;
 use raft::Node;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use storage::RouteInfo;
+use storage::route_info::BrokerKey;
 use tokio::sync::Semaphore;
 use topic_flapping::TopicFlapping;
+use twins::Twins;
 
 /// The state shared by all registrations on a node: caches, counters, and handles to Raft and liveness.
 pub(super) struct Registrar {
@@ -71,6 +76,7 @@ pub(super) struct Registrar {
     audit: Arc<AuditLog>,
     conflicts: ConflictLog,
     flapping: TopicFlapping,
+    twins: Twins,
     addresses: ImplausibleAddresses,
 }
 
@@ -100,8 +106,13 @@ impl Registrar {
             audit,
             conflicts: ConflictLog::default(),
             flapping: TopicFlapping::default(),
+            twins: Twins::default(),
             addresses: ImplausibleAddresses::default(),
         }
+    }
+
+    pub(super) fn twins(&self) -> BTreeMap<BrokerKey, BTreeSet<IpAddr>> {
+        self.twins.current()
     }
 
     fn table(&self) -> Arc<RouteInfo> {

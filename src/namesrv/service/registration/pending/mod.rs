@@ -18,7 +18,7 @@ use raft::RequestError;
 use reconcile::Verdict;
 use std::sync::Arc;
 use storage::Position;
-use storage::command::MASTER_ID;
+use storage::command::{MASTER_ID, Registration};
 use tokio::time::Instant;
 
 /// A newly received registration.
@@ -137,6 +137,7 @@ impl PendingRegistration {
             Err(reply) => return self.refuse(reply),
         };
         self.received.release_charge_if_mostly_skipped(&parsed);
+        self.look_for_twin(parsed.registration());
         match self.reconcile(&mut parsed).await {
             Ok(Verdict::Unchanged(version)) => {
                 self.received.release_charge();
@@ -150,6 +151,17 @@ impl PendingRegistration {
             }
             Ok(Verdict::Refused(outcome)) => self.refused_by_table(&outcome, &parsed),
             Err(reply) => self.finish(reply),
+        }
+    }
+
+    /// Notes if the broker repeats itself, and the table has another version under its identity.
+    fn look_for_twin(&self, sent: &Registration) {
+        let (key, digest, table) = (self.received.key(), self.received.digest(), self.registrar.table());
+        let is_replaced = table.live(key).is_some_and(|live| {
+            (&live.broker, live.id) == (&sent.broker, sent.id) && live.data_version != sent.data_version
+        });
+        if is_replaced && self.sender.claim(key).is_some_and(|last| last.digest == digest) {
+            self.registrar.twins.note(key, digest, self.sender.session.ip);
         }
     }
 

@@ -13,7 +13,9 @@ check_failover() {
   # The master that is killed next is of the newer release.
   target=$(other_than "$oldest_replica" "$(eventually_print master)")
   switch_over "$target" 'mqadmin electMaster' elect_with_mqadmin
+  commit_offset
   check_killed_master
+  check_offset
   restart_replica "$killed"
   check 'the old master returns as a slave' eventually 120 has_in_sync 3
   go_on
@@ -23,9 +25,24 @@ check_failover() {
   [ "$(eventually_print master)" != "$target" ] || target=$killed
   switch_over "$target" 'raft-namesrv controller elect' elect_with_cli
   audit
+  check_offset
   removed=$(other_than "$target")
   check_cleaning "$removed"
   check_restart_of_all "$target" "$(other_than "$target" "$removed")"
+}
+
+# A 5.5.0 slave cannot read its master's consumer offsets.
+copies_offsets() { [ "$release" != 5.5.0 ]; }
+
+commit_offset() {
+  copies_offsets || return 0
+  check 'a consumer commits an offset' soon client ledger-commit
+  check '  which the slaves copy' eventually 60 all_have consumerOffset.json 'Ledger@interop_committing'
+}
+
+check_offset() {
+  copies_offsets || return 0
+  check '  and the committed offset' soon client ledger-committed
 }
 
 # check_restart_of_all MASTER SLAVE: a master that resumed its epoch would make the slave discard that epoch's messages.

@@ -123,11 +123,14 @@ is_stable() {
 
 # --- messages
 
-# Slaves copy topics only every ten seconds. One that is elected sooner would lack the topic.
-all_have_the_topic() {
+# all_have FILE KEY
+all_have() {
   local replica
-  for replica in "${replicas[@]}"; do grep -q '"Ledger"' "$work/$replica/store/config/topics.json" || return 1; done
+  for replica in "${replicas[@]}"; do grep -q "\"$2\"" "$work/$replica/store/config/$1" || return 1; done
 }
+
+# Slaves copy topics only every ten seconds. One that is elected sooner would lack the topic.
+all_have_the_topic() { all_have topics.json Ledger; }
 
 start_load() {
   check 'a topic is created' soon create_topic Ledger

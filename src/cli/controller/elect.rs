@@ -76,12 +76,16 @@ async fn send(http: &str, request: ElectRequest, target: &Target) -> Result<Grou
     http::api_at(http, Method::POST, "/api/v1/controller/elect", json!(request).to_string(), timeout).await
 }
 
+/// Brokers copy consumer offsets on their own, and the nodes do not compare them.
+const LOSSLESS: &str =
+    "yes, for acknowledged messages. Consumer offsets can be 12 s old, and a 5.5.0 slave copies none";
+
 fn describe(preview: &Preview, risk: Option<&str>) -> Vec<String> {
     let or_dash = |number: Option<i64>| number.map_or_else(|| "-".to_owned(), |number| number.to_string());
     let mut lines = vec![
         format!("Winner:        {}", or_dash(preview.winner)),
         format!("Bytes at risk: {}", or_dash(preview.bytes_at_risk)),
-        format!("Lossless:      {}", risk.map_or_else(|| "yes".to_owned(), |risk| format!("no; {risk}"))),
+        format!("Lossless:      {}", risk.map_or_else(|| LOSSLESS.to_owned(), |risk| format!("no; {risk}"))),
     ];
     lines.extend(preview.objections.iter().map(|why| format!("Objection:     {why}")));
     lines

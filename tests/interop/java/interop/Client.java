@@ -70,6 +70,11 @@ public final class Client {
             case "ledger-audit":
                 ledger.audit(OUT);
                 return true;
+            case "ledger-commit":
+                ledger.commit();
+                return true;
+            case "ledger-committed":
+                return ledger.isCommitted(OUT);
             case "backlog-start":
                 backlog = new Backlog(nameservers, words[1]);
                 return true;

@@ -1,6 +1,7 @@
 package interop;
 
 import java.io.PrintStream;
+import java.util.Collections;
 import java.util.HashSet;
 import java.util.Map;
 import java.util.Set;
@@ -32,6 +33,7 @@ final class Ledger {
     private static final int AUDIT_READS = 20;
     private static final long AUDIT_INTERVAL_MS = 500;
     private static final int PULL_BATCH = 1000;
+    private static final String COMMITTING_GROUP = "interop_committing";
 
     private final String nameservers;
     private final String topic;
@@ -42,6 +44,7 @@ final class Ledger {
     private final Semaphore permits = new Semaphore(SENDERS, true);
     private volatile String lastFailure = "none";
     private int lost;
+    private long committed;
 
     Ledger(String nameservers, String topic) throws MQClientException {
         this.nameservers = nameservers;
@@ -95,15 +98,47 @@ final class Ledger {
         out.println("acknowledged " + total + " lost " + lost);
     }
 
-    /** Uses a new consumer, which cannot have a stale route. */
+    /** Reads a message of the first queue, and commits that at the master. */
+    @SuppressWarnings("deprecation")
+    void commit() throws Exception {
+        DefaultMQPullConsumer consumer = startConsumer(COMMITTING_GROUP);
+        try {
+            MessageQueue queue = Collections.min(consumer.fetchSubscribeMessageQueues(topic));
+            committed = consumer.pull(queue, "*", 0, 1).getNextBeginOffset();
+            consumer.getDefaultMQPullConsumerImpl().updateConsumeOffsetToBroker(queue, committed, false);
+        } finally {
+            consumer.shutdown();
+        }
+    }
+
+    /** True if the current master knows that offset. */
+    @SuppressWarnings("deprecation")
+    boolean isCommitted(PrintStream out) throws Exception {
+        DefaultMQPullConsumer consumer = startConsumer(COMMITTING_GROUP);
+        try {
+            long offset = consumer.fetchConsumeOffset(Collections.min(consumer.fetchSubscribeMessageQueues(topic)), true);
+            out.println("committed " + committed + ", and the master has " + offset);
+            return committed > 0 && offset == committed;
+        } finally {
+            consumer.shutdown();
+        }
+    }
+
+    /** A new consumer cannot have a stale route. */
     @SuppressWarnings("deprecation") // Only this consumer tells when a queue has been read to its end.
-    private void removeStored(Set<String> keys) throws Exception {
+    private DefaultMQPullConsumer startConsumer(String group) throws MQClientException {
         String secret = System.getenv("CLIENT_SECRET");
         AclClientRPCHook signer = secret == null ? null : new AclClientRPCHook(new SessionCredentials("client", secret));
-        DefaultMQPullConsumer consumer = new DefaultMQPullConsumer("interop_audit", signer);
+        DefaultMQPullConsumer consumer = new DefaultMQPullConsumer(group, signer);
         consumer.setNamesrvAddr(nameservers);
-        consumer.setInstanceName("audit-" + System.nanoTime());
+        consumer.setInstanceName(group + "-" + System.nanoTime());
         consumer.start();
+        return consumer;
+    }
+
+    @SuppressWarnings("deprecation")
+    private void removeStored(Set<String> keys) throws Exception {
+        DefaultMQPullConsumer consumer = startConsumer("interop_audit");
         try {
             for (MessageQueue queue : consumer.fetchSubscribeMessageQueues(topic)) {
                 for (long offset = 0, end = consumer.maxOffset(queue); offset < end;) {

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The chart on a real Kubernetes of the test's own: names appear late, pods are updated one at a time and change their
-# addresses, a volume is lost, the cluster grows, shrinks, is recovered and is backed up. Its API server validates the
+# addresses, a volume is lost, the cluster grows, shrinks, is recovered, backed up and restored. Its API server validates the
 # plain manifests.
 #   scripts/kubernetes-test.sh [--keep | --help]
 # --keep  leave the working folder, with all logs
@@ -117,7 +117,7 @@ start_daemon_with_image
 start_kubernetes
 check 'Kubernetes has the images' load_images
 end dockerd
-check '  volumes' make_volumes 8
+check '  volumes' make_volumes 10
 check '  and a machine' eventually 120 kubectl wait --for condition=Ready node/machine
 check '  that runs only restricted pods' kubectl label namespace default pod-security.kubernetes.io/{enforce,warn}=restricted
 go_on
@@ -210,6 +210,23 @@ check '  only the newest two are left' newest_two_are_kept
 check '  they are valid' prints '^kv entries +4$' "$BIN" backup show "$work/backups/$(file_of backup-3)"
 check '  and private' prints '^600$' kubectl exec raft-namesrv-tools -- stat -c %a "/var/lib/raft-namesrv/backups/$(file_of backup-2)"
 check '  the pods go' kubectl delete pod/raft-namesrv-tools job/backup-{1,2,3} --cascade=foreground --timeout 120s
+
+go_on
+volume=/var/lib/raft-namesrv
+check 'the key changes after the backup' eventually 30 at 0 kv put TEST key changed
+check 'all pods are stopped for a restore' kubectl scale statefulset/raft-namesrv --replicas 0
+check '  and gone' eventually 120 prints 'No resources' kubectl get pods "$ours"
+check 'a pod for tools takes the first volume' kubectl create --filename deploy/kubernetes/tools-pod.yaml
+check '  and starts' kubectl wait --for condition=Ready pod/raft-namesrv-tools --timeout 120s
+check '  gets the backup' kubectl cp "$(printf '%s\n' "$work"/backups/* | tail -n 1)" "raft-namesrv-tools:$volume/namesrv.backup"
+check '  moves the data away' kubectl exec raft-namesrv-tools -- mv "$volume/data" "$volume/data.old"
+check '  and restores' at tools restore "$volume/namesrv.backup" --data "$volume/data"
+check 'the other volumes go' kubectl delete pod/raft-namesrv-tools persistentvolumeclaim/data-raft-namesrv-{1,2} --timeout 120s
+check '  all pods start' kubectl scale statefulset/raft-namesrv --replicas 3
+check '  the empty ones join' voters_are '1 [0-9]*[23] [0-9]*[23]'
+go_on
+check '  with the key of the backup' have_the_key 0 1 2
+check '  healthy' eventually 60 at 0 status
 
 check 'the chart uninstalls' helm uninstall raft-namesrv --cascade foreground --wait
 check '  and keeps the backups' prints '^Bound$' kubectl get persistentvolumeclaim/raft-namesrv-backup --output 'jsonpath={.status.phase}'

@@ -184,3 +184,19 @@ fn bad_level_or_settings_file_fails_startup_with_a_json_line() {
         );
     }
 }
+
+#[test]
+fn new_data_directory_is_logged_with_its_absolute_path() {
+    let dir = tempfile::tempdir().unwrap();
+    for is_new in [true, false] {
+        let mut serve = crate::binary::serve("relative".as_ref());
+        serve.current_dir(dir.path());
+        let node = Node::spawn(serve);
+        let expected = format!(
+            "created a new data directory path={}/relative",
+            dir.path().canonicalize().unwrap().display()
+        );
+        let lines = &node.startup_log;
+        assert_eq!(lines.iter().any(|line| line.contains(&expected)), is_new, "{lines:#?}");
+    }
+}

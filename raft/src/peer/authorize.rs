@@ -77,7 +77,10 @@ pub(crate) fn refused_by_peer(local: &LocalNode, target: NodeId, address: &str, 
     let me = local.id();
     let text = match refusal {
         Refusal::OtherNode(other) => {
-            format!("{address}, the address of node {target}, leads to node {other}: correct the address")
+            format!(
+                "{address}, the address of node {target}, leads to node {other}: correct the address, or the \
+                 --node-id there if two nodes have the ID {other}"
+            )
         }
         Refusal::OtherDirectory => {
             return local.alerts.raise_expiring(AlertKey::DirectoryOf(target), wiped(target, address));

@@ -72,6 +72,7 @@ async fn address_that_leads_to_another_listed_node_or_cluster_is_wrong() {
     cluster.start(3).await;
     let is_wrong = |cluster: &Cluster, id| cluster.node(id).status().alerts.contains("correct the address");
     eventually("a listed node is found", || is_wrong(&cluster, 1)).await;
+    assert!(cluster.node(1).status().alerts.contains("the --node-id there if two nodes have the ID 3"));
     cluster.stop().await;
 
     let mut cluster = Cluster::started(3, |_| ()).await;

@@ -128,6 +128,11 @@ impl OpenedFiles {
             Err(OpenError::Locked { .. }) if wait_for_lock => return Ok(None),
             opened => opened.map_err(|error| refused(path, error))?,
         };
+        if opened.created {
+            // A relative path would hide a start from the wrong working directory.
+            let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+            tracing::info!(path = %absolute.display(), "created a new data directory");
+        }
         access::keep_private(path);
         let mut guard = early.map_or_else(|| guard(path, space), Ok)?;
         let snapshots = SledSnapshots::open(&opened.directory.snapshots());

@@ -6,9 +6,8 @@
 //! ```
 //! Records have a fixed order: `Head`, the cluster version, the tables, `End`. A record may span chunks.
 
-use super::deletions::Deletion;
+use super::facts::{Deletion, Tenure};
 use super::queue_data::QueueData;
-use super::tenures::Tenure;
 use super::{
     AuditRecord, BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, Given, RouteInfo, StateHash, Topic,
 };

@@ -1,19 +1,12 @@
 //! The topics that operators have deleted most recently, in order to tell a resurrected topic from a new one.
 
 use super::RouteInfo;
+use super::facts::Deletion;
 use crate::command::Name;
 use crate::{ClusterVersion, Position};
 
 /// Maximum number of deleted topics on record.
 pub(super) const DELETED_TOPICS_MAX: usize = 10_000;
-
-/// The last deletion of a topic.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Deletion {
-    pub(super) at: Position,
-    /// A REGISTER_TOPIC_IN_NAMESRV has set the topic since. Before cluster version 8, that erases the record.
-    pub(super) is_recreated: bool,
-}
 
 impl RouteInfo {
     /// Returns the revision at which an operator last deleted a topic, or 0 if that is not on record or the topic was

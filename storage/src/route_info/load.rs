@@ -1,7 +1,7 @@
 //! Rebuilds a state from snapshot chunks. Rejects invalid states and never panics on corrupt input.
 
 use super::chunks::{CHUNK_FORMAT, CHUNK_HEAD_BYTES, CHUNK_PLAIN_BYTES_MAX, Head, RECORD, Record};
-use super::deletions::Deletion;
+use super::facts::Deletion;
 use super::ring::CountedRecord;
 use super::topic_records::TopicLoader;
 use super::{BrokerKey, RouteInfo, StateHash, kv};

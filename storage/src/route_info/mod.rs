@@ -15,7 +15,7 @@
 //! - `stale_entries`: what must leave with a broker or a topic, although Java keeps it;
 //! - `controller`: the controller's decisions, and their effect on routes;
 //! - `cluster_events`, `suspensions`: what the nodes establish on their own;
-//! - `deletions`, `tenures`, `recall`: the facts about the past that rules need;
+//! - `facts`, `deletions`, `tenures`, `recall`: the facts about the past that rules need;
 //! - `topics`, `permissions`, `kv`, `eviction_guard`, `operations`, `users`, `overrides`: the other changes;
 //! - `topic_table`, `topic_leaf`, `sorted_names`, `queue_data`: how topics are stored;
 //! - `topic_row`, `topic`: how they are read;
@@ -38,6 +38,7 @@ mod difference;
 mod directives;
 mod effort;
 mod eviction_guard;
+mod facts;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 mod growth;
@@ -76,6 +77,8 @@ mod users;
 
 pub use audit::{AUDIT_RECORDS_MAX, may_lack_topics};
 pub use chunks::{CHUNK_FORMAT, Chunks};
+#[doc(hidden)]
+pub use facts::PermissionOverride;
 pub use hash::{HASH_FORMAT, StateHash};
 pub use kv::ORDER_TOPIC_CONFIG;
 pub use load::{LoadError, Loader};
@@ -87,8 +90,6 @@ pub use sections::Section;
 #[doc(hidden)]
 pub use tables::Given;
 pub use tables::{BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo};
-#[doc(hidden)]
-pub use tenures::PermissionOverride;
 pub use topic::{QueueList, Topic};
 pub use topic_row::TopicRow;
 

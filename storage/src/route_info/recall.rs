@@ -3,7 +3,7 @@
 //! Older versions need that for their rules, and reaching version 8 fills the tables with it. The history drops
 //! records, so a fact that it may have lost is unknown.
 
-use super::tenures::{PermissionOverride, Tenure};
+use super::facts::{PermissionOverride, Tenure};
 use super::{RouteInfo, Section};
 use crate::Position;
 use crate::command::{MASTER_ID, Name};

@@ -1,10 +1,9 @@
 //! The table types and their read accessors.
 
-use super::deletions::Deletion;
+use super::facts::{Deletion, Tenure};
 use super::queue_data::QueueDataPool;
 use super::ring::{AuditRecord, Ring};
 use super::sections::History;
-use super::tenures::Tenure;
 use super::topic_changes::TopicChanges;
 use super::topic_table::TopicTable;
 use crate::command::{DataVersion, MASTER_ID, MemberAddresses, Name, Origin, StaticTopicInfo};

@@ -1,44 +1,9 @@
 //! What has happened to a broker name since its master took that role. Since cluster version 8.
 
 use super::RouteInfo;
+use super::facts::{PermissionOverride, Tenure};
 use crate::command::Name;
 use crate::{ClusterVersion, Position};
-use serde::{Deserialize, Serialize};
-
-/// The period since a process became the master of a broker name. It lasts until the next one does.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Tenure {
-    /// Zero if that was before cluster version 8.
-    pub(super) since: Position,
-    pub(super) permission: PermissionOverride,
-}
-
-/// What `wipeWritePerm` and `addWritePerm` have done to a broker name since its master first registered its topics.
-/// Stored, so append variants.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PermissionOverride {
-    /// The record was lost before cluster version 8, or no master has registered.
-    #[default]
-    Unknown,
-    /// Neither has changed anything.
-    Untouched,
-    /// Only wipes have.
-    Wiped,
-    /// The last was an addition.
-    Added,
-    /// The last was a wipe, which may have followed an addition.
-    AddedThenWiped,
-}
-
-impl PermissionOverride {
-    pub(super) fn after(self, writable: bool) -> Self {
-        match self {
-            _ if writable => Self::Added,
-            Self::Untouched | Self::Wiped => Self::Wiped,
-            Self::Unknown | Self::Added | Self::AddedThenWiped => Self::AddedThenWiped,
-        }
-    }
-}
 
 impl RouteInfo {
     /// Returns the revision at which the last master of a broker name took that role, or 0 if that is not on record.

@@ -18,8 +18,17 @@ const GRACE: Duration = Duration::from_secs(5);
 /// The state of one leader's term.
 #[derive(Debug, Default)]
 pub(super) struct Newcomers {
-    /// By broker name and replica id: the last set epoch and in-service time at which it may have been proposed.
-    last_chances: BTreeMap<Name, BTreeMap<i64, (i32, Duration)>>,
+    /// By broker name and replica id.
+    last_chances: BTreeMap<Name, BTreeMap<i64, LastChance>>,
+}
+
+/// The last set epoch and in-service time at which a replica may have been proposed.
+#[derive(Debug)]
+struct LastChance {
+    set_epoch: i32,
+    at: Duration,
+    /// It was alive at the last pass, so it may have lived into an epoch that began before this one.
+    was_alive: bool,
 }
 
 impl Newcomers {
@@ -39,12 +48,15 @@ impl Newcomers {
         let hears_master = group.master.is_some_and(|master| seen.is_responsive(master));
         let mut is_due = false;
         for id in group.replicas.keys() {
-            let (set_epoch, at) = last_chances.entry(*id).or_insert((group.set_epoch, now));
-            if !hears_master || seen.is_alive(*id) {
-                (*set_epoch, *at) = (group.set_epoch, now);
+            let current =
+                || LastChance { set_epoch: group.set_epoch, at: now, was_alive: seen.is_alive(*id) };
+            let last = last_chances.entry(*id).or_insert_with(current);
+            if !hears_master || last.was_alive || seen.is_alive(*id) {
+                *last = current();
             }
-            is_due |=
-                *set_epoch == group.set_epoch && now >= *at + GRACE && !group.sync_state_set.contains(id);
+            is_due |= last.set_epoch == group.set_epoch
+                && now >= last.at + GRACE
+                && !group.sync_state_set.contains(id);
         }
         let may_change =
             || group.phase == GroupPhase::Active && group.notes.fence.is_none() && !seen.is_outdated();

@@ -4,6 +4,7 @@ mod adoption;
 mod departures;
 mod fences;
 mod maintenance;
+mod newcomers;
 mod occasions;
 mod problems;
 mod restarts;

@@ -9,6 +9,7 @@ mod fleet;
 mod out;
 mod process;
 
+pub(super) use alerts::acknowledged_at_leader;
 pub(super) use disk::DiskUsage;
 pub(super) use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
 
@@ -28,7 +29,7 @@ use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::encoding::prometheus_text::encode;
 use prometheus_client::registry::{Registry, Unit};
 use raft::Status;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use storage::RouteInfo;
@@ -44,9 +45,11 @@ pub(super) struct NodeMetrics {
 
 impl NodeMetrics {
     /// Renders all metrics. Counts the open files, which takes milliseconds with many clients.
-    pub(super) fn text(self) -> Result<String, fmt::Error> {
+    pub(super) fn text(self, acknowledged_at_leader: BTreeSet<String>) -> Result<String, fmt::Error> {
         let mut registry = Registry::default();
-        registry.sub_registry_with_prefix("rocketmq_namesrv").register_collector(Box::new(self));
+        registry
+            .sub_registry_with_prefix("rocketmq_namesrv")
+            .register_collector(Box::new(Scrape { metrics: self, acknowledged_at_leader }));
         registry.sub_registry_with_prefix("process").register_collector(Box::new(ProcessMetrics));
         let mut text = String::new();
         encode(&mut text, &registry)?;
@@ -54,29 +57,34 @@ impl NodeMetrics {
     }
 }
 
-impl fmt::Debug for NodeMetrics {
+struct Scrape {
+    metrics: NodeMetrics,
+    acknowledged_at_leader: BTreeSet<String>,
+}
+
+impl fmt::Debug for Scrape {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("NodeMetrics")
+        f.write_str("Scrape")
     }
 }
 
-impl Collector for NodeMetrics {
+impl Collector for Scrape {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut out = MetricWriter(encoder);
-        let running = &self.running;
+        let NodeMetrics { running, slots, disk, state_bytes_max } = &self.metrics;
         let status = running.node.status();
         node(&mut out, &status, &Readiness::of(running))?;
-        alerts::write(&mut out, running, &status)?;
+        alerts::write(&mut out, running, &status, &self.acknowledged_at_leader)?;
         consensus::write(&mut out, &running.node, &status)?;
         versions(&mut out, &status)?;
-        self.disk.write(&mut out)?;
-        tables(&mut out, running, self.state_bytes_max)?;
+        disk.write(&mut out)?;
+        tables(&mut out, running, *state_bytes_max)?;
         fleet::write(&mut out, running)?;
         backups(&mut out, &running.node.table())?;
         port(&mut out, running)?;
         responses(&mut out, &running.server.counters().responses)?;
         budgets(&mut out, running.service.budgets())?;
-        http(&mut out, &self.slots)?;
+        http(&mut out, slots)?;
         security(&mut out, running)?;
         registrations(&mut out, running)?;
         controller::write(&mut out, running)?;

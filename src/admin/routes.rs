@@ -99,7 +99,8 @@ fn not_ready(readiness: &Readiness) -> Response {
 }
 
 async fn metrics(State(port): State<HttpPort>) -> Response {
-    let text = on_thread(move || port.metrics.text()).await;
+    let acknowledged = metrics::acknowledged_at_leader(&port.metrics.running).await;
+    let text = on_thread(move || port.metrics.text(acknowledged)).await;
     match text.unwrap_or(Err(std::fmt::Error)) {
         Ok(text) => ([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),

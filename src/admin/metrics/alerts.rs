@@ -5,11 +5,34 @@ use crate::node::RunningNode;
 use crate::node::acknowledgments::Acknowledgments;
 use crate::node::alert_key::{ClusterKey, SAME_ADDRESS};
 use raft::{AlertKey, NodeId, Status};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::time::Duration;
 use storage::RouteInfo;
+use tokio::time::Instant;
 
-pub(super) fn write(out: &mut MetricWriter<'_>, running: &RunningNode, status: &Status) -> fmt::Result {
+/// The longest that a scrape waits for the leader.
+const LEADER_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Returns the keys that the leader knows to be acknowledged, if this node needs them. An acknowledgment is a log entry,
+/// and the fault that an alert reports can keep this node from applying it.
+pub(in crate::admin) async fn acknowledged_at_leader(running: &RunningNode) -> BTreeSet<String> {
+    let status = running.node.status();
+    let needs_them = !running.node.is_current() && !running.alerts().is_empty();
+    let Some(leader) = status.leadership.leader.filter(|leader| needs_them && *leader != status.node_id)
+    else {
+        return BTreeSet::new();
+    };
+    let answer = running.status_of(leader, false, Instant::now() + LEADER_TIMEOUT).await;
+    answer.map(|status| status.acknowledged.into_keys().collect()).unwrap_or_default()
+}
+
+pub(super) fn write(
+    out: &mut MetricWriter<'_>,
+    running: &RunningNode,
+    status: &Status,
+    at_leader: &BTreeSet<String>,
+) -> fmt::Result {
     let table = running.node.table();
     let mut raised: Vec<_> = running.alerts().iter().map(|alert| AlertKey::decode(&alert.key)).collect();
     if shares_address(&table, status) {
@@ -19,7 +42,9 @@ pub(super) fn write(out: &mut MetricWriter<'_>, running: &RunningNode, status: &
         Acknowledgments::at(&table, running.runtime.unix_ms()).in_force(&running.troubled_groups());
     let unreached: Vec<_> =
         status.members.iter().filter(|known| !known.reachable).map(|known| known.member.id).collect();
-    let counts = count(&raised, status.node_id, &unreached, |key| acknowledged.contains_key(key));
+    let counts = count(&raised, status.node_id, &unreached, |key| {
+        acknowledged.contains_key(key) || at_leader.contains(key)
+    });
     out.gauges("alerts", "Alerts of this node that nobody has acknowledged, by code", None, "code", counts)
 }
 

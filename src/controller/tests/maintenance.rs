@@ -109,3 +109,17 @@ fn unheard_replica_may_stop_unless_something_shows_that_it_works() {
     dropped.is_partial = true;
     assert!(!may_stop(&dropped, &[closed(2)]));
 }
+
+#[test]
+fn master_that_registers_an_earlier_epoch_works_once_its_set_has_grown() {
+    for (set, is_spared) in [(&[1, 2, 3][..], true), (&[1], false)] {
+        let group =
+            ControlledGroup { master_epoch: 2, sync_state_set: set.iter().copied().collect(), ..three() };
+        let mut fleet = Fleet::new(1, &group);
+        fleet.route("c", 1, 0, 1);
+        fleet.route("c", 2, 2, 1);
+        let sightings = [1, 2, 3].map(|id| in_epoch(id, 2));
+        let (result, _) = fleet.apply(&sightings, |seen| plan(seen, &Order::new(Stop(3), false))).unwrap();
+        assert_eq!(result.obstacle.is_none(), is_spared, "{:?}", result.obstacle);
+    }
+}

@@ -2,7 +2,7 @@
 # The real RocketMQ around three nodes: brokers (master and slave), Java and Go clients and mqadmin, all unmodified; a
 # slave acts for a master that is killed; the leader is killed while messages flow, and hangs; two of three nodes die;
 # all nodes are restarted; a broker of 4.9.7 comes and goes.
-#   scripts/interop.sh [--release 5.5.0|5.3.3] [--header json|rocketmq] [--nameserver ours|java] [--keep]
+#   scripts/interop.sh [--release 5.5.0|5.5.1|5.3.3] [--header json|rocketmq] [--nameserver ours|java] [--keep]
 #                      [--acting-master | --address-server | --secure | --operations | --frozen ROUNDS [--pauses 15,60]]
 # --release     which RocketMQ is started
 # --header      the header serialization that brokers and Java clients use

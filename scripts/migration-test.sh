@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # docs/runbooks/move-from-java.md with a real broker, producer and consumer: from three Java nameservers to a cluster that
 # starts beside them, back to Java, and then to a cluster that grows in their place. Messages flow all the time.
-#   scripts/migration-test.sh [--release 5.5.0|5.3.3] [--keep]
+#   scripts/migration-test.sh [--release 5.5.0|5.5.1|5.3.3] [--keep]
 # --release  which RocketMQ is started
 # --keep     leave the working folder, with all logs
 # Needs JDK 17 and Maven (scripts/install-build-deps.sh interop). BIN names the server's binary (default: the release

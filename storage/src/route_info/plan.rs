@@ -127,7 +127,7 @@ impl RouteInfo {
         let rule = TopicRule::of(r, &kept, overwrites);
         let put = self.topics_to_put(r, &topics, &rule);
         let absent = self.topics_to_drop(r, &topics, &rule);
-        let static_infos = self.static_infos_to_put(r, &rule);
+        let static_infos = self.static_infos_to_put(r, &rule, &put);
 
         let after = self.group_after(r, group, &kept);
         let live = live_after(r);
@@ -214,9 +214,13 @@ impl RouteInfo {
         &self,
         r: &'a Registration,
         rule: &TopicRule,
+        put: &[(&Name, QueueConfig)],
     ) -> Vec<&'a (Name, StaticTopicInfo)> {
         // A mapping that leaves with its topic must also return with it, under the same data version.
-        if !(rule.sets_topics && (rule.overwrites || self.clears_stale_entries())) {
+        let returns = |topic: &Name| {
+            self.clears_stale_entries() && put.binary_search_by(|(name, _)| (*name).cmp(topic)).is_ok()
+        };
+        if !rule.sets_topics {
             return Vec::new();
         }
         // A broker may write only its own mappings, so skip those that belong to another broker.
@@ -225,10 +229,8 @@ impl RouteInfo {
             last.insert(&pair.0, pair);
         }
         let present = |topic: &Name| self.static_topics.get(topic)?.get(&r.broker);
-        let differs = |info: &StaticTopicInfo, held: &StaticTopicInfo| rule.overwrites && held != info;
-        last.into_values()
-            .filter(|(topic, info)| present(topic).is_none_or(|held| differs(info, held)))
-            .collect()
+        let settable = last.into_values().filter(|(topic, _)| rule.overwrites || returns(topic));
+        settable.filter(|(topic, info)| present(topic).is_none_or(|held| **held != *info)).collect()
     }
 
     fn filter_servers_to_put<'a>(

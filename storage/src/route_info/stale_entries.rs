@@ -27,6 +27,7 @@ impl RouteInfo {
                 group.cluster = of_lowest_id.clone();
             }
             self.brokers_version = at;
+            self.touch_group(at, broker);
             let Some(names) = self.clusters.get_mut(&cluster) else { continue };
             names.remove(broker);
             if names.is_empty() {
@@ -50,8 +51,6 @@ impl RouteInfo {
 
     /// Removes what earlier cluster versions have left.
     pub(super) fn clear_stale_entries(&mut self, at: Position, events: &mut Vec<Event>) {
-        // Registrations now have another effect, so no earlier comparison or digest may count.
-        self.settings_version = at;
         let before = self.clone();
         for broker in before.groups.keys() {
             self.leave_former_clusters(at, broker, events);
@@ -59,6 +58,10 @@ impl RouteInfo {
         for (topic, infos) in &before.static_topics {
             let is_stale = |broker: &Name| before.queue(topic, broker).is_none();
             if infos.keys().any(is_stale) {
+                infos
+                    .keys()
+                    .filter(|broker| is_stale(broker))
+                    .for_each(|broker| self.touch_group(at, broker));
                 self.drop_mappings(topic, is_stale);
                 self.touch_topics(at, std::iter::once(topic));
             }

@@ -125,3 +125,12 @@ fn snapshot_with_all_facts_matches_golden() {
     let table = reloaded(&w.table);
     assert!(table.deleted_at("t1") == 0 && table.last_deletion("t1").is_some() && table.deleted_at("t2") > 0);
 }
+
+/// A new cluster serves a moment before it raises its version.
+#[test]
+fn upgrade_keeps_the_version_of_a_group_without_stale_entries() {
+    let mut w = at_version(ClusterVersion::SEVENTH);
+    let before = w.table.group_version("b");
+    w.run(Change::RaiseClusterVersion(ClusterVersion::EIGHTH));
+    assert_eq!(w.table.group_version("b"), before);
+}

@@ -5,7 +5,7 @@ mod presence;
 pub(super) use presence::{NEXT_HEARTBEAT_WITHIN, Presence};
 
 use crate::liveness::{Heartbeat, Link, Sighting, Survey};
-use presence::is_running;
+use presence::{is_running, may_be_current};
 use std::sync::Arc;
 use std::time::Duration;
 use storage::RouteInfo;
@@ -87,8 +87,22 @@ impl<'a> Observed<'a> {
         self.sightings_of(id).min_by_key(|sighting| sighting.age)
     }
 
+    /// Returns the heartbeats that may describe a replica's present log. Around a restart, the order of arrival proves
+    /// nothing: a partition or a paused node can deliver those of the earlier process last.
+    fn possible_logs(&self, id: i64) -> impl Iterator<Item = &'a Heartbeat> {
+        let has_restarted = self.has_restarted(id);
+        let open = self.sightings_of(id).filter(move |sighting| has_restarted && may_be_current(sighting));
+        let newest = self.newest(id).filter(|_| open.clone().next().is_none());
+        open.chain(newest).map(|sighting| &sighting.heartbeat)
+    }
+
+    /// Returns the heartbeat with the least that a replica's log may hold.
+    pub(super) fn assured_log(&self, id: i64) -> Option<&'a Heartbeat> {
+        self.possible_logs(id).min_by_key(|heartbeat| heartbeat.max_offset)
+    }
+
     pub(super) fn has_lost_log(&self, id: i64) -> bool {
-        self.newest(id).is_some_and(|sighting| sighting.heartbeat.has_lost_log)
+        self.assured_log(id).is_some_and(|heartbeat| heartbeat.has_lost_log)
     }
 
     pub(super) fn has_restarted(&self, id: i64) -> bool {
@@ -124,7 +138,7 @@ impl<'a> Observed<'a> {
             let fresh = self.sightings_of(*id).filter(|sighting| is_running(sighting));
             let best = fresh.map(|sighting| &sighting.heartbeat).max_by_key(|h| (h.epoch, h.max_offset))?;
             // After a restart, the best may be that of the earlier process.
-            let best = if self.has_restarted(*id) { &self.newest(*id)?.heartbeat } else { best };
+            let best = if self.has_restarted(*id) { self.assured_log(*id)? } else { best };
             Some(Candidate {
                 id: *id,
                 epoch: best.epoch,

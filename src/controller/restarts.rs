@@ -38,7 +38,7 @@ pub(super) fn unbroken(seen: &Observed<'_>, candidates: &[Candidate]) -> Option<
 /// Returns a restarted slave that has the log of its running master.
 pub(super) fn caught_up(seen: &Observed<'_>) -> Option<i64> {
     let offset = |id| {
-        seen.newest(id).filter(|_| seen.has_current_offset(id)).map(|sighting| sighting.heartbeat.max_offset)
+        seen.assured_log(id).filter(|_| seen.has_current_offset(id)).map(|heartbeat| heartbeat.max_offset)
     };
     let target = offset(seen.group.master?)?;
     seen.group.notes.restarted.iter().copied().find(|id| offset(*id) >= Some(target))
@@ -76,7 +76,7 @@ fn doubt(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
     if !seen.has_restarted(id) || group.master.is_some_and(|master| seen.is_alive(master)) {
         return None;
     }
-    let own = seen.newest(id)?.heartbeat.max_offset;
+    let own = seen.assured_log(id)?.max_offset;
     let is_member = |other: i64| group.sync_state_set.contains(&other);
     // An outsider matters if no other member can vouch for the log, or if there is no log at all.
     let others =
@@ -96,7 +96,7 @@ fn doubt(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
 
 /// Returns whether a member's log is empty, or may be shorter than the winner's was at the last election.
 fn may_have_shrunk(seen: &Observed<'_>, id: i64) -> bool {
-    let Some(own) = seen.newest(id).map(|sighting| sighting.heartbeat.max_offset) else { return false };
+    let Some(own) = seen.assured_log(id).map(|heartbeat| heartbeat.max_offset) else { return false };
     own <= 0
         || seen.group.notes.elected.is_some()
             && seen.table.election_offset(seen.broker).is_none_or(|offset| own < offset)

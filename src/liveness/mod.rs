@@ -45,7 +45,7 @@ use raft::NodeId;
 use std::time::Duration;
 use storage::Position;
 
-/// Identifies a connection to this node. Never reused within a process.
+/// Identifies a connection to this node. A later connection has a higher ID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId(pub u64);
 

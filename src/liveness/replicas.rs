@@ -116,6 +116,8 @@ pub(super) struct Moment {
 #[derive(Debug)]
 struct Tracked {
     heartbeat: Heartbeat,
+    /// The connection that brought `heartbeat`, and when.
+    source: (SessionId, Instant),
     connections: BTreeSet<SessionId>,
     link: Link,
     heard: Moment,
@@ -128,12 +130,20 @@ struct Tracked {
 }
 
 impl Tracked {
+    /// Returns whether a later connection speaks for the replica. This one may then be delivering what an earlier
+    /// process sent during a partition.
+    fn is_superseded(&self, session: SessionId, now: Instant) -> bool {
+        let (source, at) = self.source;
+        session < source && self.connections.contains(&source) && now < at + STARTING_GAPS.end
+    }
+
     /// A broker reads its two offsets at different times, so under load one heartbeat can suggest a lost log. That
     /// counts if it repeats, or if the process may be a new one, which asks for an election after a single heartbeat.
-    fn take(&mut self, session: SessionId, heartbeat: Heartbeat) {
+    fn take(&mut self, session: SessionId, now: Instant, heartbeat: Heartbeat) {
         let was_odd = std::mem::replace(&mut self.was_odd, heartbeat.has_lost_log);
         let has_lost_log = heartbeat.has_lost_log && (was_odd || !self.connections.contains(&session));
         self.heartbeat = Heartbeat { has_lost_log, ..heartbeat };
+        self.source = (session, now);
     }
 
     /// Accounts for the gap before a heartbeat that arrives `now`.
@@ -187,7 +197,9 @@ impl Replicas {
         }
         match self.groups.get_mut(broker).and_then(|group| group.iter_mut().find(|t| is_sender(t))) {
             Some(tracked) => {
-                tracked.take(session, heartbeat);
+                if !tracked.is_superseded(session, now.real) {
+                    tracked.take(session, now.real, heartbeat);
+                }
                 tracked.note_gap(now);
                 tracked.connections.insert(session);
                 tracked.link = Link::Open;
@@ -218,6 +230,7 @@ impl Replicas {
         self.groups.entry(broker.clone()).or_default().push(Tracked {
             was_odd: heartbeat.has_lost_log,
             heartbeat,
+            source: (session, now.real),
             connections: BTreeSet::from([session]),
             link: Link::Open,
             heard: now,

@@ -110,15 +110,20 @@ impl<'a> Observed<'a> {
         self.sightings_of(id).any(|sighting| is_running(sighting) && sighting.steady >= duration)
     }
 
-    /// Returns the last heartbeat of a replica that is responsive, or is waiting for a role.
+    /// Returns the longest log that a replica may have, if it is responsive or is waiting for a role.
     pub(crate) fn returned(&self, id: i64) -> Option<&'a Heartbeat> {
-        let is_open = self.sightings_of(id).any(|s| s.link == Link::Open && s.age < STARTING_GAPS.end);
+        let is_open = self.sightings_of(id).any(may_be_current);
         // A member's restart is recorded. Without one, a gap means that its host is gone or hung, whatever its
         // connection says, and that its log may have grown since its last heartbeat.
         let may_be_starting = self.has_restarted(id) || !self.group.sync_state_set.contains(&id);
         let is_back = is_open && (may_be_starting || self.is_responsive(id));
-        self.newest(id).filter(|_| is_back).map(|sighting| &sighting.heartbeat)
+        self.possible_logs(id).max_by_key(|heartbeat| heartbeat.max_offset).filter(|_| is_back)
     }
+}
+
+/// Returns whether a sighting may be the latest word of a running process, even of one that is still starting.
+pub(super) fn may_be_current(sighting: &Sighting) -> bool {
+    sighting.link == Link::Open && sighting.age < STARTING_GAPS.end
 }
 
 /// Returns whether a sighting shows that the replica is running now.

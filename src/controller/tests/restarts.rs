@@ -134,6 +134,33 @@ fn empty_replica_does_not_win_beside_any_log() {
     }
 }
 
+/// A healed partition, or a node that was paused, delivers the heartbeats of the dead process last.
+#[test]
+fn late_heartbeats_of_the_earlier_process_do_not_vouch_for_a_log() {
+    let emptied = Sighting { age: ms(1_000), idle: ms(1_000), ..wiped(1) };
+    let fleet =
+        Fleet::new(1, &restart(ControlledGroup { sync_state_set: [1, 2].into(), ..three() }, &[1, 2], &[]));
+
+    let with_close = [emptied.clone(), closed(1), back(2, 50)];
+    assert_eq!(fleet.elect(1, &with_close), Some((2, 3)));
+
+    // After a crash of the host, no close tells the two processes apart.
+    let without_close = [emptied.clone(), heard(1, 0), back(2, 50)];
+    assert_eq!(fleet.elect(1, &without_close), None);
+    assert_eq!(
+        fleet.elect(1, &[emptied.clone(), heard(1, 9_000), back(2, 50)]),
+        Some((2, 3)),
+        "the doubt ends"
+    );
+
+    let understated = [Sighting { age: ms(1_000), ..back(1, 100) }, back(1, 10), back(2, 50)];
+    assert_eq!(fleet.elect(2, &understated), None, "replica 1 may have more");
+
+    let mut fleet = Fleet::new(1, &restart(three(), &[2], &[heard(1, 0)]));
+    let slave = [heard(1, 0), Sighting { age: ms(500), ..wiped(2) }, heard(2, 0)];
+    assert_eq!(fleet.decide(NOW, &slave), [], "it has not caught up");
+}
+
 #[test]
 fn outsider_with_a_longer_log_is_not_shown_as_caught_up() {
     let fleet = Fleet::new(1, &ControlledGroup { sync_state_set: [1, 2].into(), ..three() });

@@ -96,6 +96,27 @@ fn gaps_of_a_starting_broker_interrupt_only_a_regular_one() {
 }
 
 #[test]
+fn earlier_connection_speaks_for_a_replica_only_once_the_later_one_is_closed_or_silent() {
+    let offset_after = |table: &mut Table, session, max_offset| {
+        let heartbeat = Heartbeat { max_offset, ..heartbeat(1) };
+        table.replicas.heartbeat(table.moment(), SessionId(session), &"0".into(), heartbeat).unwrap();
+        table.sighting().heartbeat.max_offset
+    };
+    let mut table = Table::new();
+    assert_eq!(offset_after(&mut table, 1, 40), 40);
+    assert_eq!(offset_after(&mut table, 2, 0), 0);
+    table.now = 8;
+    assert_eq!(offset_after(&mut table, 1, 45), 0, "the dead process's heartbeat was delayed");
+    assert_eq!(table.sighting().idle, secs(0), "any heartbeat is a sign of life");
+    table.now = 9;
+    assert_eq!(offset_after(&mut table, 1, 46), 46);
+
+    assert_eq!(offset_after(&mut table, 2, 47), 47);
+    table.replicas.close(secs(table.now), SessionId(2), ClosedBy::Peer, secs(0));
+    assert_eq!(offset_after(&mut table, 1, 48), 48);
+}
+
+#[test]
 fn groups_and_connections_are_limited() {
     let mut table = Table::new();
     assert!((0..REPLICAS_MAX).all(|id| table.heartbeat(1, 0, id)));

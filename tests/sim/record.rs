@@ -56,6 +56,8 @@ pub(crate) struct Record(Mutex<Observations>);
 pub(crate) struct Observations {
     /// The current simulation time.
     pub(crate) now: Moment,
+    /// Whether the nodes' session tables are small enough to fill up.
+    pub(crate) has_few_sessions: bool,
     pub(crate) reachability: Reachability,
     pub(crate) history: OneHistory,
     pub(crate) former: FormerLeader,

@@ -164,6 +164,7 @@ impl World {
         let nodes = roster.nodes.iter().map(|id| SimNode::new(*id, setup, &network, &record)).collect();
         record.occurred(&format!("cluster of {}", roster.nodes.len()));
         record.lock().reachability.roster = roster;
+        record.lock().has_few_sessions = sessions_max.is_some();
         let has_hanging_broker = dice.chance(8);
         let long_timeouts = dice.chance(15);
         let mut broker = |number| {

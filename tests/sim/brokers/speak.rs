@@ -308,7 +308,11 @@ impl<'a> Session<'a> {
             // It names no broker, so it is no heartbeat.
             return observed.occurred("single-topic registration");
         }
-        observed.living.answered(key, (node, self.connection.number));
+        // A node without room for the session also answers a query, with "changed" and no data version.
+        let is_bare = matches!(sent.kind, RequestKind::Query) && response.body.is_empty();
+        if !(is_bare && observed.has_few_sessions) {
+            observed.living.answered(key, (node, self.connection.number));
+        }
         let Observations { dead, reachability, .. } = &mut *observed;
         dead.leases.answered(key, node, reachability);
         match sent.kind {

@@ -78,6 +78,25 @@ async fn a_promoted_slave_takes_over_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn late_promotion_does_not_replace_the_successor() {
+    for leaves_first in [false, true] {
+        let (nodes, promoted) = (simulated::cluster(3).await, at("old:1", 0));
+        let mut late = registered(&nodes, 0, &at("old:1", 1)).await;
+        let mut prompt = registered(&nodes, 1, &promoted).await;
+        if leaves_first {
+            prompt.done(&promoted.unregister()).await;
+        }
+        let _successor = registered(&nodes, 2, &at("new:1", 0)).await;
+        assert_eq!(late.ask(&promoted.register()).await.code, 1);
+        assert_eq!(members(&nodes).await, [(0, "new:1".into())]);
+
+        // A broker that is promoted a second time gets through with its next request.
+        late.done(&promoted.register()).await;
+        assert_eq!(members(&nodes).await, [(0, "old:1".into())]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn late_unregister_spares_a_successor_at_the_same_address() {
     let (nodes, broker) = (simulated::cluster(3).await, at("a:1", 0));
     let mut late = registered(&nodes, 0, &broker).await;

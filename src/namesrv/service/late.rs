@@ -36,7 +36,7 @@ pub(super) fn is_late_registration(sender: &Sender, table: &RouteInfo, sent: &Re
             own.id == MASTER_ID
                 && undoes_single_topic(table, sent, sender.sent_after(&key).max(own.incarnation.index))
         })
-        || holder.is_some_and(|holder| is_succeeded(sender, &key, sent, holder))
+        || holder.is_some_and(|holder| is_succeeded(sender, table, &key, sent, holder))
 }
 
 /// Returns whether a master's registration would overwrite queues that were set after revision `since`, which follows
@@ -145,10 +145,19 @@ fn is_overtaken(sender: &Sender, key: &BrokerKey, sent: &Registration, own: &Bro
 }
 
 /// Returns whether the broker that holds this id at another address may have claimed it more recently.
-fn is_succeeded(sender: &Sender, key: &BrokerKey, sent: &Registration, holder: &BrokerLiveInfo) -> bool {
+fn is_succeeded(
+    sender: &Sender,
+    table: &RouteInfo,
+    key: &BrokerKey,
+    sent: &Registration,
+    holder: &BrokerLiveInfo,
+) -> bool {
     // A promotion must take effect without waiting for the next registration, but a repeated claim can wait.
+    let lost_this_id = |event: &Event| matches!(event, Event::BrokerRemoved { address, id, .. } if *address == sent.address && *id == sent.id);
+    // The first claim may have reached only the other nodes. Doubt about that must not hold up a promotion.
     let repeats =
-        sender.claim(key).map_or_else(|| sender.session.has_heartbeats(), |claim| claim.id == sent.id);
+        sender.claim(key).map_or_else(|| sender.session.has_heartbeats(), |claim| claim.id == sent.id)
+            || table.has_removed(sender.age.sent_after, lost_this_id);
     let since = if repeats { sender.age.sent_after } else { sender.age.arrived_after };
     holder.incarnation.index > since && sent.data_version.state_version <= holder.data_version.state_version
 }

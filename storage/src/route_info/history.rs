@@ -55,10 +55,15 @@ impl RouteInfo {
     /// cluster version 6 only a match counts, because any starting fleet turns the feed over.
     #[doc(hidden)]
     pub fn may_have_removed(&self, revision: u64, matches: impl Fn(&Event) -> bool) -> bool {
+        self.history.horizon(Section::Removals).is_some_and(|oldest| oldest.at.index > revision)
+            || self.has_removed(revision, matches)
+    }
+
+    /// Like [`RouteInfo::may_have_removed`], but an evicted record does not count.
+    #[doc(hidden)]
+    pub fn has_removed(&self, revision: u64, matches: impl Fn(&Event) -> bool) -> bool {
         let ring = if self.has_history() { self.history.section(Section::Removals) } else { &self.audit };
-        let is_later = |record: &&AuditRecord| record.at.index > revision;
-        self.history.horizon(Section::Removals).as_ref().is_some_and(is_later)
-            || ring.iter().rev().take_while(is_later).any(|record| matches(&record.event))
+        ring.iter().rev().take_while(|record| record.at.index > revision).any(|record| matches(&record.event))
     }
 
     fn has_history(&self) -> bool {

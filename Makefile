@@ -94,6 +94,7 @@ page-test: ## the page in headless Chromium; screenshots go to target/screenshot
 interop: ## real brokers, Java and Go clients and mqadmin around three nodes
 	scripts/interop.sh --release $(JAVA_RELEASE)
 	scripts/interop.sh --release $(JAVA_RELEASE) --address-server
+	scripts/interop.sh --release $(JAVA_RELEASE) --cluster-test
 	scripts/interop.sh --release $(JAVA_RELEASE) --secure
 	scripts/interop.sh --release $(JAVA_RELEASE) --frozen 1 --pauses 15
 

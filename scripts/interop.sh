@@ -3,12 +3,13 @@
 # slave acts for a master that is killed; the leader is killed while messages flow, and hangs; two of three nodes die;
 # all nodes are restarted; a broker of 4.9.7 comes and goes.
 #   scripts/interop.sh [--release 5.5.0|5.5.1|5.3.3] [--header json|rocketmq] [--nameserver ours|java] [--keep]
-#                      [--acting-master | --address-server | --secure | --operations | --frozen ROUNDS [--pauses 15,60]]
+#                      [--acting-master | --address-server | --cluster-test | --secure | --operations | --frozen ROUNDS [--pauses 15,60]]
 # --release     which RocketMQ is started
 # --header      the header serialization that brokers and Java clients use
 # --nameserver  java: three of Java's own nameservers, to see that the checks are right
 # --acting-master  only what is checked of slaves that act for their master
 # --address-server  instead: a broker and clients that know only /rocketmq/nsaddr, while a node is replaced
+# --cluster-test  instead: clients that know only these nodes use a broker that knows only a Java nameserver
 # --secure      instead: Java with TLS and Go without, all signing, while the certificate is replaced; forged requests
 # --operations  instead: a drain under a running producer, and address views for a client behind forwarded ports; needs root
 # --frozen      instead: masters pause under clients of these nameservers and of Java's; prints what that costs each side
@@ -35,6 +36,7 @@ while [ $# -gt 0 ]; do
     --nameserver) nameserver=${2:?}; shift ;;
     --acting-master) parts="acting master" ;;
     --address-server) parts="address server" ;;
+    --cluster-test) parts="cluster test" ;;
     --secure) parts=secure ;;
     --operations) parts=operations ;;
     --frozen) parts=frozen rounds=${2:?}; shift ;;
@@ -55,6 +57,7 @@ done
 . "$repository/scripts/lib/interop-acting-master.sh"
 . "$repository/scripts/lib/interop-broker-4.sh"
 . "$repository/scripts/lib/interop-address-server.sh"
+. "$repository/scripts/lib/interop-cluster-test.sh"
 . "$repository/scripts/lib/interop-secure.sh"
 . "$repository/scripts/lib/interop-operations.sh"
 . "$repository/scripts/lib/interop-drain.sh"
@@ -69,6 +72,11 @@ fi
 build
 if [ "$parts" = secure ]; then
   check_secure
+  summary
+  exit
+fi
+if [ "$parts" = "cluster test" ]; then
+  check_cluster_test
   summary
   exit
 fi

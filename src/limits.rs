@@ -22,6 +22,17 @@ pub(crate) const STATIC_QUEUES_MAX: usize = 32_768;
 /// Digests of topics in the tallies of all connections, at four bytes each.
 pub(crate) const TALLIED_NAMES_MAX: usize = 16 << 20;
 
+// The upstream of `clusterTest`
+
+/// Lookups that wait for the upstream.
+pub(crate) const FORWARDED_LOOKUPS_MAX: usize = 4_096;
+/// Connections to the upstream.
+pub(crate) const UPSTREAM_CONNECTIONS_MAX: usize = 16;
+/// A reply of the upstream: enough for a route with over 10,000 broker names.
+pub(crate) const UPSTREAM_REPLY_BYTES_MAX: usize = 4 << 20;
+/// The page of an address server.
+pub(crate) const UPSTREAM_LIST_BYTES_MAX: usize = 64 << 10;
+
 // Liveness
 
 /// Brokers that one connection may send heartbeats for.

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use storage::settings::REPLICATED;
+use storage::settings::replicated_settings;
 use storage::{RouteInfo, Settings};
 use tokio::time::Instant;
 
@@ -85,7 +85,7 @@ pub(super) async fn ask_all(running: &RunningNode, lookup: &Lookup, deadline: In
 /// The replicated settings that have an effect, and the node settings that code 319 reports to any client.
 fn settings(table: &RouteInfo, own: &NodeSettings) -> Value {
     let (now, defaults) = (table.settings().properties(), Settings::default().properties());
-    let cluster = REPLICATED.iter().map(|setting| {
+    let cluster = replicated_settings().map(|setting| {
         let name = setting.name;
         json!({"name": name, "value": now.get(name), "default": defaults.get(name), "help": setting.help})
     });

@@ -246,6 +246,19 @@ fn port(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::Result {
         Some(&Unit::Bytes),
         c.in_flight_bytes_now.get(),
     )?;
+    let forwarded = &running.service.forwarding().counters;
+    let results = [
+        ("found", &forwarded.found),
+        ("missing", &forwarded.missing),
+        ("failed", &forwarded.failed),
+        ("refused", &forwarded.refused),
+    ];
+    out.counted(
+        "forwarded_lookups",
+        "Lookups of unknown topics that clusterTest forwards",
+        "result",
+        results,
+    )?;
     let routes = running.service.routes();
     out.gauge("route_cache", "Size of the route cache", Some(&Unit::Bytes), routes.bytes() as u64)?;
     let lookups = [("hit", &routes.hits), ("miss", &routes.misses)];

@@ -8,6 +8,7 @@ use crate::node::config::{
 };
 use crate::node::logging::{self, LogFormat};
 use crate::node::raise_open_files;
+use crate::remoting::protocol::properties;
 use crate::remoting::wire::Serialization;
 use crate::run::Launch;
 use crate::server::Listening;
@@ -33,7 +34,7 @@ pub(crate) struct Args {
     /// Secret shared by all nodes; other users of this host can see flags, so prefer -DpeerSecretFile=FILE
     #[arg(long, env = "RAFT_NAMESRV_PEER_SECRET", hide_env_values = true, value_name = "SECRET")]
     peer_secret: Option<String>,
-    /// Print this node's settings in properties format and exit
+    /// Print this node's settings, and the cluster settings that it was given, in properties format and exit
     #[arg(short = 'p', long = "print-config")]
     print: bool,
     /// ID of this node, 1 or higher [default: 1, or the ID of the only member]
@@ -102,9 +103,11 @@ async fn serve(args: Args) -> Result<(), Failure> {
         for warning in &config.warnings {
             output::warning(warning);
         }
-        let lines: Vec<String> =
-            config.shown().into_iter().map(|(key, value)| format!("{key}={value}")).collect();
-        return Ok(output::text(&lines.join("\n"))?);
+        let of_node = config.shown();
+        let of_node = of_node.iter().map(|(key, value)| (*key, value.as_str()));
+        let of_cluster = config.replicated.iter().map(|(key, value)| (&**key, &**value));
+        let file = properties::write(of_node.chain(of_cluster));
+        return Ok(output::text(String::from_utf8_lossy(&file).trim_end_matches('\n'))?);
     }
     let mut launch = Launch::prepare(config, identity::get().clone()).await?;
     launch.host.is_temporary = super::child::has_temporary_data();

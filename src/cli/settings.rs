@@ -3,6 +3,7 @@
 use super::client::Client;
 use super::{Failure, output, output::Format, target::Target};
 use crate::node::config::{parse_replicated, read_replicated};
+use crate::node::upstream::ENVIRONMENT_KEY;
 use crate::remoting::protocol::ReadMode;
 use crate::remoting::wire::codes::request;
 use clap::Subcommand;
@@ -134,7 +135,9 @@ async fn set(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
     target
         .first(async |address| update(address, &Pairs::from([(key.into(), value.clone())]), target).await)
         .await?;
-    if Settings::kind(key) == SettingKind::WithoutEffect {
+    if key == ENVIRONMENT_KEY {
+        output::warning(&format!("{key} is stored, but each node uses the value that it was started with"));
+    } else if Settings::kind(key) == SettingKind::WithoutEffect {
         output::warning(&format!("{key} is stored, but has no effect on raft-namesrv"));
     }
     print_set(key, &value, target)

@@ -20,6 +20,7 @@ pub(crate) mod peer_queries;
 pub(crate) mod recent_log;
 mod running;
 pub(crate) mod status;
+pub(crate) mod upstream;
 
 pub(crate) use added_settings::AddedSettings;
 pub use addresses::Advertised;

@@ -2,6 +2,7 @@
 //! cannot create a log segment and exits, so some are reserved for the log and for peers.
 
 use super::{NodeConfig, RunError};
+use crate::limits::UPSTREAM_CONNECTIONS_MAX;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use storage::log::LogOptions;
 
@@ -74,7 +75,11 @@ fn spare_of(config: &NodeConfig, files: u64) -> usize {
 }
 
 fn reserved_files(config: &NodeConfig) -> u64 {
-    RESERVED_FILES + config.snapshots.log_bytes_max / LogOptions::default().segment_bytes + MORE_SEGMENTS
+    let segments = config.snapshots.log_bytes_max / LogOptions::default().segment_bytes + MORE_SEGMENTS;
+    // While the node changes to another nameserver, both have connections.
+    let has_upstream = matches!(super::AddedSettings::of(config).upstream, Ok(Some(_)));
+    let upstream = if has_upstream { 2 * UPSTREAM_CONNECTIONS_MAX as u64 } else { 0 };
+    RESERVED_FILES + segments + upstream
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use crate::limits::{BACKUPS_MAX, PROBED_BROKERS_MAX};
 use crate::liveness::{self, Liveness, ProbeOptions};
 use crate::namesrv::service::Service;
 use crate::node::AddedSettings;
+use crate::node::upstream::UpstreamClient;
 use crate::node::{NodeConfig, RunError, RunningNode, peer_queries};
 use crate::security::credentials::Credentials;
 use crate::server::{ClientPort, Server};
@@ -123,6 +124,11 @@ pub(crate) async fn assemble(
         config.service.clone(),
     ));
     service.controller.is_advertised.store(!config.advertised.client.is_empty(), Ordering::Relaxed);
+    let upstream = added.upstream.ok().flatten().map(|source| {
+        let (client, limits) = (UpstreamClient::new(Arc::clone(&machine.credentials)), &config.server.limits);
+        service.forwarding().attach(client.clone(), limits.in_flight, limits.in_flight_per_connection);
+        client.follow(source, node.clone())
+    });
     let over_tcp =
         TcpBrokers { service: Arc::clone(&service), credentials: Arc::clone(&machine.credentials) };
     let running = RunningNode {
@@ -154,6 +160,9 @@ pub(crate) async fn assemble(
             "broker probes",
             broker_probes::start(running.clone(), ProbeOptions { timeout, targets_max }),
         );
+    }
+    if let Some(following) = upstream {
+        background.spawn_finite("upstream addresses", following);
     }
     let server = running.server.clone();
     let mut serving = BackgroundTasks::new(&running.node);

@@ -2,6 +2,7 @@
 //! bootstrap; after that, the cluster's values win.
 
 use crate::namesrv::service::{Ready, Service};
+use crate::node::upstream::ENVIRONMENT_KEY;
 use std::sync::Arc;
 use storage::Command;
 use storage::command::{Change, Name};
@@ -26,7 +27,9 @@ fn differences(table: &storage::RouteInfo, bootstrap: &[Command]) -> Vec<(Name, 
         Change::UpdateSettings(update) => Some(update),
         _ => None,
     });
-    updates.flat_map(|update| table.settings().updated(&update.properties).1).collect()
+    let all = updates.flat_map(|update| table.settings().updated(&update.properties).1);
+    // A node does use its own value of this one.
+    all.filter(|(name, ..)| name != ENVIRONMENT_KEY).collect()
 }
 
 #[cfg(test)]

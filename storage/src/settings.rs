@@ -26,7 +26,7 @@ pub struct Settings {
     pub wait_seconds_for_service: i32,
     /// `deleteTopicWithBrokerRegistration`: a registration removes the topics that it does not list.
     pub delete_topic_with_broker_registration: bool,
-    /// The values of all other properties: those without effect here, and the controller's, which were added
+    /// The values of all other properties: those without effect here, and those that took effect
     /// after this struct became a stored format. Default values are not stored.
     pub without_effect: BTreeMap<Name, Name>,
 }
@@ -81,6 +81,7 @@ const fn flag(
     ReplicatedSetting { name, form: "true or false", help, slot }
 }
 
+const CLUSTER_TEST: &str = "clusterTest";
 const CONTROLLER: &str = "enableControllerInNamesrv";
 const UNCLEAN_ELECTION: &str = "enableElectUncleanMaster";
 const NOTIFY_ROLE: &str = "notifyBrokerRoleChanged";
@@ -89,7 +90,20 @@ const NOTIFY_ROLE: &str = "notifyBrokerRoleChanged";
 #[doc(hidden)]
 pub const CONTROLLER_SETTINGS: [&str; 2] = [UNCLEAN_ELECTION, NOTIFY_ROLE];
 
-/// All settings that have an effect, sorted by name.
+/// Returns all settings that have an effect, sorted by name.
+#[doc(hidden)]
+pub fn replicated_settings() -> impl Iterator<Item = &'static ReplicatedSetting> {
+    ADDED.iter().chain(&REPLICATED)
+}
+
+/// The settings that took effect after [`REPLICATED`] was released. Its length is part of its type.
+const ADDED: [ReplicatedSetting; 1] = [flag(
+    CLUSTER_TEST,
+    |_| Slot::InMap,
+    "answer lookups of unknown topics from the nameservers in rocketmq.namesrv.addr or at rocketmq.namesrv.domain",
+)];
+
+/// The settings that have an effect, except `clusterTest`, sorted by name.
 pub const REPLICATED: [ReplicatedSetting; 12] = [
     flag(
         "deleteTopicWithBrokerRegistration",
@@ -154,7 +168,7 @@ pub const REPLICATED: [ReplicatedSetting; 12] = [
 const IN_MAP: [Property; 26] = [
     property("clientRequestThreadPoolNums", Form::Integer, "8"),
     property("clientRequestThreadPoolQueueCapacity", Form::Integer, "50000"),
-    property("clusterTest", Form::Boolean, "false"),
+    property(CLUSTER_TEST, Form::Boolean, "false"),
     property("defaultThreadPoolNums", Form::Integer, "16"),
     property("defaultThreadPoolQueueCapacity", Form::Integer, "10000"),
     property(CONTROLLER, Form::Boolean, "false"),
@@ -255,6 +269,13 @@ impl Settings {
         if is_newer { ClusterVersion::FIFTH } else { ClusterVersion::FIRST }
     }
 
+    /// `clusterTest`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn forwards_misses(&self) -> bool {
+        self.without_effect.contains_key(CLUSTER_TEST)
+    }
+
     /// `enableControllerInNamesrv`.
     #[doc(hidden)]
     #[must_use]
@@ -333,7 +354,7 @@ impl Settings {
 }
 
 fn replicated(name: &str) -> Option<&'static ReplicatedSetting> {
-    REPLICATED.iter().find(|setting| setting.name == name)
+    replicated_settings().find(|setting| setting.name == name)
 }
 
 fn in_map(name: &str) -> Option<&'static Property> {
@@ -422,13 +443,14 @@ waitSecondsForService=45 writeBufferHighWaterMark=0 writeBufferLowWaterMark=0";
 
     #[test]
     fn kinds_do_not_overlap() {
-        assert!(REPLICATED.iter().map(|setting| setting.name).is_sorted());
-        for setting in &REPLICATED {
+        assert!(replicated_settings().map(|setting| setting.name).is_sorted());
+        for setting in replicated_settings() {
             let is_in_map = matches!((setting.slot)(&mut Settings::default()), Slot::InMap);
             assert_eq!(in_map(setting.name).is_some(), is_in_map, "{}", setting.name);
         }
         assert_eq!(Settings::kind("orderMessageEnable"), SettingKind::Replicated);
-        assert_eq!(Settings::kind("clusterTest"), SettingKind::WithoutEffect);
+        assert_eq!(Settings::kind("clusterTest"), SettingKind::Replicated);
+        assert_eq!(Settings::kind("serverWorkerThreads"), SettingKind::WithoutEffect);
         assert_eq!(Settings::kind("clientWorkerThreads"), SettingKind::Unknown);
         assert_eq!(Settings::kind("listenPort"), SettingKind::Unknown, "a node setting");
     }

@@ -10,6 +10,7 @@ mod connections;
 mod controller;
 mod convergence;
 mod embedding;
+mod forwarding;
 mod lagging_node;
 mod late_requests;
 mod limits;

@@ -9,7 +9,7 @@ pub(crate) mod simulated;
 use raft::Timing;
 use raft_namesrv::server::{Listening, Port};
 use raft_namesrv::service::Ready;
-use raft_namesrv::{Listeners, LocalCluster, NodeConfig, RunError, RunningNode, run};
+use raft_namesrv::{Listeners, LocalCluster, NodeBuilder, NodeConfig, RunError, RunningNode, run};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -308,11 +308,12 @@ impl Stopped {
 
 /// Starts three nodes through the public API, with election timeouts that do not expire on a busy machine.
 pub(crate) async fn stable_local_cluster() -> LocalCluster {
-    let cluster = LocalCluster::start_with(3, |node| {
-        node.set("electionTimeoutMinMillis", PATIENT_TIMING.election_min_ms)
-            .set("electionTimeoutMaxMillis", PATIENT_TIMING.election_max_ms)
-    });
-    cluster.await.unwrap()
+    LocalCluster::start_with(3, patient).await.unwrap()
+}
+
+pub(crate) fn patient(node: NodeBuilder) -> NodeBuilder {
+    node.set("electionTimeoutMinMillis", PATIENT_TIMING.election_min_ms)
+        .set("electionTimeoutMaxMillis", PATIENT_TIMING.election_max_ms)
 }
 
 /// Starts a cluster and waits until all nodes are ready.

@@ -50,6 +50,25 @@ fn mqnamesrv_symlink_accepts_javas_options() {
 }
 
 #[test]
+fn upstream_comes_from_java_opt_and_never_from_namesrv_addr() {
+    let dir = tempfile::tempdir().unwrap();
+    let given = [
+        "clusterTest=true",
+        "productEnvName=blue",
+        "rocketmq.namesrv.domain=web:81",
+        "rocketmq.namesrv.domain.subgroup=g",
+    ];
+    let options = given.map(|setting| format!("-D{setting}")).join(" ");
+    let (shown, warnings) = printed(mqnamesrv(dir.path()).env("JAVA_OPT", options).arg("-p"));
+    assert!(given.iter().all(|setting| shown.lines().any(|line| line == *setting)), "{shown}");
+    assert!(!warnings.contains("no effect"), "{warnings}");
+
+    let variables = [("JAVA_OPT", "-DclusterTest=true"), ("NAMESRV_ADDR", "a:1")];
+    let (_, warnings) = printed(mqnamesrv(dir.path()).envs(variables).arg("-p"));
+    assert!(warnings.contains("knows no upstream nameservers"), "{warnings}");
+}
+
+#[test]
 fn java_opt_applies_under_the_symlink_and_warns_otherwise() {
     let dir = tempfile::tempdir().unwrap();
     let options = [

@@ -165,6 +165,23 @@ fn javas_file_is_read_and_dash_p_prints_effective_settings() {
 }
 
 #[test]
+fn dash_p_prints_the_cluster_settings_of_the_file_as_a_valid_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("namesrv.conf");
+    let print = |text: &str| {
+        std::fs::write(&file, text).unwrap();
+        stdout_of(&["serve", "-p", "-c", file.to_str().unwrap()])
+    };
+    let given = [r"dataDirectory=C:\\users", "orderMessageEnable=true", r"productEnvName=a\\b\u000anodeId=9"];
+    let printed = print(&given.join("\n"));
+    for line in given {
+        assert!(printed.lines().any(|printed| printed == line), "{line} in {printed}");
+    }
+    assert!(!printed.contains("supportActingMaster"), "the cluster's value is unknown: {printed}");
+    assert_eq!(print(&printed), printed);
+}
+
+#[test]
 fn flag_selects_the_binary_header() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start_unready(dir.path(), &["--serialize-type", "rocketmq"]);

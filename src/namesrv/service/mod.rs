@@ -7,12 +7,13 @@
 //! - `controller` passes on the requests of brokers in controller mode.
 //! - `operations` executes an operator's commands, and `address_view` selects the addresses that a client sees.
 //! - `claims` remembers what a connection has registered, and `tally` finds the topics that a master no longer has.
-//! - `readiness` decides whether this node may serve lookups.
+//! - `readiness` decides whether this node may serve lookups, and `forwarding` which misses go to another environment.
 
 mod address_view;
 mod adoption;
 mod claims;
 mod controller;
+mod forwarding;
 mod late;
 mod operations;
 mod proposer;
@@ -24,6 +25,7 @@ mod session;
 mod tally;
 
 pub use adoption::Adoption;
+pub(crate) use forwarding::{Forwarding, Lookup, NO_SOURCE, Upstream};
 pub(crate) use readiness::{Conditions, NotReady};
 pub use readiness::{PortState, ReadinessOptions, Ready};
 pub use registration::RegistrationCounters;
@@ -38,6 +40,7 @@ use crate::remoting::protocol::registration::{RegistrationHeader, RegistrationLi
 use crate::remoting::protocol::{ReadMode, ReadOptions, Reply, Request, asks_only_for_addresses};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::request::{OPERATE, REGISTER_BROKER};
+use crate::remoting::wire::codes::result::TOPIC_NOT_EXIST;
 use crate::security::access::{AuditLog, BrokerKeys};
 use crate::util::budget::{BudgetLimits, Budgets};
 use crate::util::counter::Counter;
@@ -182,6 +185,7 @@ impl Service {
             routes: RouteCache::new(options.route_cache_bytes),
             budgets: Arc::clone(&budgets),
             views: ViewSelector::default(),
+            forwarding: Forwarding::new(),
             started: Instant::now(),
             has_large_routes: AtomicBool::new(false),
             has_large_lists: AtomicBool::new(false),
@@ -263,6 +267,10 @@ impl Service {
         &self.reader.routes
     }
 
+    pub(crate) fn forwarding(&self) -> &Forwarding {
+        &self.reader.forwarding
+    }
+
     /// Returns a snapshot of the current tables.
     pub(crate) fn table(&self) -> Arc<RouteInfo> {
         self.node.table()
@@ -328,9 +336,13 @@ impl Service {
                 });
                 let large = self.reader.is_large(&request, table);
                 let mut timeout = self.options.request_deadline;
+                let upstream_lookup = || self.reader.forwarding.lookup(&request, &command, options, table);
                 if mode == ReadMode::Local && !large {
                     let viewer = Viewer { session: source.session, user: source.user, command: &command };
                     match self.reader.read_now(&request, options, viewer, table) {
+                        Ok(reply) if reply.code == TOPIC_NOT_EXIST => {
+                            return self.reader.after_miss(reply, upstream_lookup(), source.session);
+                        }
                         Ok(reply) => return Progress::Done(reply),
                         Err(committed) => {
                             mode = ReadMode::MinRevision(committed);
@@ -338,12 +350,13 @@ impl Service {
                         }
                     }
                 }
+                let upstream_lookup = upstream_lookup();
                 drop(request);
                 let session = Arc::clone(source.session);
                 let deadline = Instant::now() + timeout;
                 let user = source.user.cloned();
                 let read = DelayedRead { session, user, command, mode, options, deadline, large };
-                Progress::Concurrent(Box::pin(Arc::clone(&self.reader).read_later(read)))
+                Progress::Concurrent(Box::pin(Arc::clone(&self.reader).read_later(read, upstream_lookup)))
             }
             Plan::Propose(..) | Plan::Register(_) if self.is_stopping.load(Ordering::Relaxed) => {
                 Progress::Done(Reply::error("the node is stopping"))

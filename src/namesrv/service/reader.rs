@@ -2,6 +2,7 @@
 
 use super::address_view::{ViewSelector, Viewer};
 use super::adoption::Adoption;
+use super::forwarding::{Forwarding, Lookup};
 use super::readiness::ReadGate;
 use super::session::Session;
 use super::{Progress, revision_of, with_revision};
@@ -10,6 +11,7 @@ use crate::namesrv::handlers::{self, NodeSettings, ReadContext, replies};
 use crate::namesrv::route_cache::RouteCache;
 use crate::remoting::protocol::{ReadMode, ReadOptions, Reply, Request, STALE, VIEW};
 use crate::remoting::wire::RemotingCommand;
+use crate::remoting::wire::codes::result::TOPIC_NOT_EXIST;
 use crate::util::budget::{self, Budgets, has_own_charge};
 use raft::Node;
 use raft::util::{Cost, Priority, offload};
@@ -29,6 +31,7 @@ pub(super) struct Reader {
     pub(super) adoption: Adoption,
     pub(super) routes: RouteCache,
     pub(super) views: ViewSelector,
+    pub(super) forwarding: Forwarding,
     pub(super) budgets: Arc<Budgets>,
     pub(super) started: Instant,
     /// Set by the first large route. Until then, lookups skip the size estimate.
@@ -149,22 +152,45 @@ impl Reader {
         is_unsettled || self.liveness.needs_registration(&broker)
     }
 
+    /// Answers with `miss`, unless there is a lookup for the upstream.
+    pub(super) fn after_miss(&self, miss: Reply, lookup: Option<Lookup>, session: &Session) -> Progress {
+        match lookup.ok_or(miss).and_then(|lookup| self.forwarding.forward(lookup, session)) {
+            Ok(answer) => {
+                let budgets = Arc::clone(&self.budgets);
+                Progress::Concurrent(Box::pin(async move { Progress::Done(charged(answer.await, &budgets)) }))
+            }
+            Err(reply) => Progress::Done(reply),
+        }
+    }
+
     /// Waits until this node can serve the requested read mode, then answers.
-    pub(super) async fn read_later(self: Arc<Self>, read: DelayedRead) -> Progress {
+    pub(super) async fn read_later(
+        self: Arc<Self>,
+        read: DelayedRead,
+        upstream_lookup: Option<Lookup>,
+    ) -> Progress {
+        let session = Arc::clone(&read.session);
+        match Arc::clone(&self).answer_later(read).await {
+            miss if miss.code == TOPIC_NOT_EXIST => self.after_miss(miss, upstream_lookup, &session),
+            reply => Progress::Done(reply),
+        }
+    }
+
+    async fn answer_later(self: Arc<Self>, read: DelayedRead) -> Reply {
         let waited = match read.mode {
             ReadMode::Local => Ok(()),
             ReadMode::MinRevision(revision) => self.node.wait_applied(revision, read.deadline).await,
             ReadMode::Linearizable => self.node.read_barrier(read.deadline).await.map(|_| ()),
         };
         if let Err(error) = waited {
-            return Progress::Done(replies::of_read_error(&error));
+            return replies::of_read_error(&error);
         }
         // A small read is not worth offloading, and the simulation has only one thread.
         if read.large {
-            return Progress::Done(self.read_large(read).await);
+            return self.read_large(read).await;
         }
         let request = Request::parse(&read.command);
-        Progress::Done(request.map_or_else(
+        request.map_or_else(
             |refused| refused,
             |request| {
                 charged(
@@ -172,7 +198,7 @@ impl Reader {
                     &self.budgets,
                 )
             },
-        ))
+        )
     }
 
     /// Builds a large reply. Waits until the connection's previous large reply has been sent, and charges the

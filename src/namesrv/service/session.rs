@@ -5,8 +5,8 @@ use super::tally::Tally;
 use crate::liveness::SessionId;
 use parking_lot::{Mutex, MutexGuard};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use storage::Position;
 use storage::command::Name;
 use storage::route_info::BrokerKey;
@@ -34,6 +34,8 @@ pub(crate) struct Session {
     /// The result of [`Session::view`] in the lowest 16 bits, and above them the revision that it holds for.
     view: AtomicU64,
     claims: Mutex<Claims>,
+    /// Permits for lookups that wait for the upstream. The first of them creates it.
+    pub(super) forwarded: OnceLock<Arc<Semaphore>>,
 }
 
 impl Session {
@@ -53,6 +55,7 @@ impl Session {
             is_asked_to_register: AtomicBool::new(false),
             view: AtomicU64::new(0),
             claims: Mutex::default(),
+            forwarded: OnceLock::new(),
         }
     }
 

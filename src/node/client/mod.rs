@@ -1,4 +1,4 @@
-//! Clients for other nameservers, used by commands and by nodes that adopt brokers or replace a pod.
+//! Clients for other nameservers, used by commands and by nodes that adopt brokers, replace a pod or forward lookups.
 
 pub(crate) mod broker;
 pub(crate) mod http;

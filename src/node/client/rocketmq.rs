@@ -20,6 +20,8 @@ pub(crate) struct Connection {
     decoder: Decoder,
     received: BytesMut,
     opaque: i32,
+    /// Ends the error if the other side closes a plaintext connection at the first request.
+    tls_hint: &'static str,
     /// A description of the port, if its first bytes belong to another protocol.
     pub(crate) other_port: Option<&'static str>,
 }
@@ -33,8 +35,15 @@ impl Connection {
             decoder: Decoder::for_client(),
             received: BytesMut::new(),
             opaque: 0,
+            tls_hint: "; does the node need --tls?",
             other_port: None,
         })
+    }
+
+    /// Adapts the connection to a node's own use: it limits a response to `reply_bytes_max`, and has no `--tls`.
+    pub(crate) fn of_node(self, reply_bytes_max: usize) -> Self {
+        let tls_hint = "; does this node need tls.enable=true?";
+        Self { decoder: Decoder::for_client_within(reply_bytes_max), tls_hint, ..self }
     }
 
     /// Creates a request with the next request ID.
@@ -112,7 +121,7 @@ impl Connection {
         self.received.reserve(READ_BYTES);
         if self.stream.read_buf(&mut self.received).await? == 0 {
             let may_need_tls = self.opaque == 1 && self.identity.rocketmq_tls.is_none();
-            let hint = if may_need_tls { "; does the node need --tls?" } else { "" };
+            let hint = if may_need_tls { self.tls_hint } else { "" };
             return Err(format!("the connection was closed{hint}").into());
         }
         self.other_port = match self.received.as_ref() {

@@ -2,9 +2,10 @@
 
 use super::table::ALIASES;
 use super::{PropertiesFile, settings};
+use crate::node::upstream::ENVIRONMENT_KEY;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use storage::settings::REPLICATED;
+use storage::settings::replicated_settings;
 
 pub(super) const PREFIX: &str = "RAFT_NAMESRV_";
 
@@ -22,8 +23,8 @@ pub(super) fn variable(key: &str) -> String {
 
 /// Returns the keys that have an effect. Aliases come first, so that the current name overrides them.
 pub(super) fn keys() -> impl Iterator<Item = &'static str> {
-    let keys = settings().map(|setting| setting.key).chain(REPLICATED.iter().map(|setting| setting.name));
-    ALIASES.into_iter().map(|(alias, _)| alias).chain(keys)
+    let keys = settings().map(|setting| setting.key).chain(replicated_settings().map(|setting| setting.name));
+    ALIASES.into_iter().map(|(alias, _)| alias).chain(keys).chain([ENVIRONMENT_KEY])
 }
 
 /// Overrides the values in `file` with environment variables, ignoring empty ones. Returns the variables that

@@ -37,7 +37,9 @@ pub(crate) use value::parse_replicated;
 pub(crate) use super::added_settings::POD_NAME_KEY;
 
 use crate::namesrv::handlers::NodeSettings;
-use crate::node::{Listeners, NodeConfig, RunError};
+use crate::namesrv::service::NO_SOURCE;
+use crate::node::upstream::ENVIRONMENT_KEY;
+use crate::node::{AddedSettings, Listeners, NodeConfig, RunError};
 use crate::remoting::wire::Serialization;
 use crate::security::credentials::TlsMode;
 use crate::util::text;
@@ -163,6 +165,7 @@ impl Config {
         java.enable |= !tls_enable_given && java.mode == TlsMode::Enforcing;
         check_timing(&config.node.timing)?;
         config.apply_remaining(file)?;
+        config.warn_about_upstream();
         Ok(config)
     }
 
@@ -238,6 +241,11 @@ impl Config {
         for (key, Property { text, source }) in file.rest() {
             match Settings::kind(&key) {
                 SettingKind::Replicated => self.add_replicated(&key, &text, &source),
+                // It selects whom the node calls, so the node uses its own value, which no request can change.
+                SettingKind::WithoutEffect if key == ENVIRONMENT_KEY => {
+                    self.add_replicated(&key, &text, &source);
+                    *self.node.added_text_mut(ENVIRONMENT_KEY) = text;
+                }
                 SettingKind::WithoutEffect => {
                     self.add_replicated(&key, &text, &source);
                     without_effect.push(key);
@@ -266,6 +274,15 @@ impl Config {
             self.warnings.push(format!("unknown settings are ignored: {}", unknown.join(", ")));
         }
         Ok(())
+    }
+
+    fn warn_about_upstream(&mut self) {
+        let forwards = Settings::default().updated(&self.replicated).0.forwards_misses();
+        match AddedSettings::of(&self.node).upstream {
+            Err(why) => self.warnings.push(why),
+            Ok(None) if forwards => self.warnings.push(NO_SOURCE.to_owned()),
+            Ok(_) => {}
+        }
     }
 
     /// Adds a replicated setting. Java starts despite an invalid value, so such a value
@@ -310,7 +327,8 @@ impl Config {
             settings.show(&format!("configFile.{key}"), text);
         }
         self.node.settings = settings;
-        self.node.shown_settings = self.shown().into_iter().collect();
+        let shown = self.shown();
+        self.node.shown_settings.extend(shown);
         self.node.bootstrap = initial_commands(self.replicated);
         Ok(self.node)
     }

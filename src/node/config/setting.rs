@@ -47,6 +47,8 @@ pub(crate) enum Group {
     Limits,
     /// How lookups are served.
     Reads,
+    /// The other environment of `clusterTest`.
+    Upstream,
     /// Log and snapshots.
     Log,
     /// Raft timing.
@@ -61,12 +63,13 @@ pub(crate) enum Group {
 
 impl Group {
     /// All groups, in display order.
-    pub(crate) const ALL: [Self; 10] = [
+    pub(crate) const ALL: [Self; 11] = [
         Self::Node,
         Self::DeadHosts,
         Self::Guard,
         Self::Limits,
         Self::Reads,
+        Self::Upstream,
         Self::Log,
         Self::Peers,
         Self::PeerSecurity,
@@ -81,6 +84,7 @@ impl Group {
             Self::Guard => "Mass eviction guard",
             Self::Limits => "Limits",
             Self::Reads => "Lookups",
+            Self::Upstream => "Routes of another environment",
             Self::Log => "Log and snapshots",
             Self::Peers => "Other nodes",
             Self::PeerSecurity => "Security of the peer port",

@@ -4,6 +4,7 @@
 mod security;
 
 use super::setting::{Group, Setting, Slot};
+use crate::node::upstream::{DOMAIN_KEY, LIST_KEY, SUBGROUP_KEY};
 
 const DAY_S: u64 = 86_400;
 const DAY_MS: u64 = DAY_S * 1000;
@@ -345,6 +346,27 @@ const GENERAL: &[Setting] = &[
         (0, DAY_MS),
         "ms",
         "a node stops serving after being out of contact with the leader, or behind it, for this long; 0: no limit",
+    ),
+    Setting::text(
+        Group::Upstream,
+        LIST_KEY,
+        |c| Slot::Text(c.node.added_text_mut(LIST_KEY)),
+        "HOST:PORT;…",
+        "nameservers that answer lookups of unknown topics while the cluster has clusterTest=true",
+    ),
+    Setting::text(
+        Group::Upstream,
+        DOMAIN_KEY,
+        |c| Slot::Text(c.node.added_text_mut(DOMAIN_KEY)),
+        "HOST or HOST:PORT (default port: 8080)",
+        "without that list, the address server that has it at /rocketmq/SUBGROUP-ENV; ENV is this node's productEnvName",
+    ),
+    Setting::text(
+        Group::Upstream,
+        SUBGROUP_KEY,
+        |c| Slot::Text(c.node.added_text_mut(SUBGROUP_KEY)),
+        "a name",
+        "SUBGROUP in that path",
     ),
     Setting::number(
         Group::Log,

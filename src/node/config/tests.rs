@@ -33,7 +33,7 @@ fn flags_override_the_file_and_the_file_overrides_defaults() {
 #[test]
 fn every_setting_has_an_environment_variable() {
     let keys = settings().map(|setting| setting.key);
-    for key in keys.chain(storage::settings::REPLICATED.iter().map(|setting| setting.name)) {
+    for key in keys.chain(storage::settings::replicated_settings().map(|setting| setting.name)) {
         let mut file = PropertiesFile::default();
         let name = environment::variable(key);
         assert!(name.chars().all(|c| c.is_ascii_uppercase() || c == '_'), "a shell cannot set {name}");
@@ -72,9 +72,21 @@ fn java_keys_are_classified() {
     let config = config(Flags::default(), text).unwrap();
     let replicated: Vec<&str> = config.replicated.iter().map(|(key, _)| &**key).collect();
     assert_eq!(replicated, ["clusterTest", "orderMessageEnable", "serverWorkerThreads"]);
-    assert_eq!(config.warnings.len(), 2, "{:?}", config.warnings);
-    assert!(config.warnings[0].contains("clusterTest, serverWorkerThreads"), "{:?}", config.warnings);
+    assert_eq!(config.warnings.len(), 3, "{:?}", config.warnings);
+    assert!(config.warnings[0].ends_with("no effect: serverWorkerThreads"), "{:?}", config.warnings);
     assert!(config.warnings[1].contains("noSuchKey"), "{:?}", config.warnings);
+    assert!(config.warnings[2].contains("knows no upstream"), "{:?}", config.warnings);
+}
+
+#[test]
+fn invalid_upstream_only_causes_a_warning() {
+    for key in ["rocketmq.namesrv.addr", "rocketmq.namesrv.domain"] {
+        let warnings = config(Flags::default(), &format!("{key}=${{NAMESRV}} x")).unwrap().warnings;
+        assert!(
+            warnings.iter().any(|warning| warning.starts_with(&format!("{key} is ignored"))),
+            "{warnings:?}"
+        );
+    }
 }
 
 /// Such a file is valid for Java's nameserver, so reporting its keys as unknown would mislead the operator.
@@ -157,6 +169,7 @@ fn printed_settings_round_trip() {
          snapshotLogBytes=2000000\nsnapshotEntries=1\nsnapshotAgeSeconds=1\nlogBytesMax=2000000\n\
          recentLogBytesMax=1\nbatchCommandsMax=1\nrecoveryWaitSeconds=1\nstalenessMaxMillis=1\n\
          massEvictionGuard=false\nmassEvictionSharePercent=1\npodName=n-1\nadoptFrom=a:5;b:5\nadoptWaitSeconds=1\n\
+         rocketmq.namesrv.addr=a:6;b:6\nrocketmq.namesrv.domain=a\nrocketmq.namesrv.domain.subgroup=g\n\
          heartbeatIntervalMillis=11\nelectionTimeoutMinMillis=31\nelectionTimeoutMaxMillis=61\n\
          insecurePeers=true\ntls.server.mode=enforcing\ntls.test.mode.enable=false\ntls.server.authClient=true\n\
          tls.server.need.client.auth=REQUIRE\ntls.client.authServer=true\naclMode=enforce\naclOpenReads=true\n\

@@ -92,7 +92,11 @@ impl Decoder {
     /// Creates a decoder for a client's responses, without PROXY or TLS detection.
     #[must_use]
     pub fn for_client() -> Self {
-        Self { stage: Stage::Frames, ..Self::new(super::FRAME_MAX_BYTES) }
+        Self::for_client_within(super::FRAME_MAX_BYTES)
+    }
+
+    pub(crate) fn for_client_within(frame_max_bytes: usize) -> Self {
+        Self { stage: Stage::Frames, ..Self::new(frame_max_bytes) }
     }
 
     /// Returns the peer's address from the PROXY header, if there was one.

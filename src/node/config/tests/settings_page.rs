@@ -8,7 +8,7 @@ use crate::node::config::table::ALIASES;
 use crate::node::config::{Config, Flags, java_keys, settings};
 use std::fmt::Write;
 use std::path::Path;
-use storage::settings::{REPLICATED, SettingKind, Settings};
+use storage::settings::{SettingKind, Settings, replicated_settings};
 
 const INTRODUCTION: &str = "\
 # Settings
@@ -19,7 +19,8 @@ This page is generated from `src/node/config/table.rs` and `storage/src/settings
 There are three kinds of settings:
 
 - **Settings of a node** apply to one process. The order of precedence is: flag (`-DKEY=VALUE` sets any key), environment variable,
-  properties file (`serve -c FILE`), default. `serve -p` prints the effective values in the file's format.
+  properties file (`serve -c FILE`), default. `serve -p` prints the effective values in the file's format, followed by
+  any settings of the cluster that the node was given.
 - **Settings of the cluster** are replicated, so all nodes have the same value. The file is used only at bootstrap. After that,
   `raft-namesrv settings` shows them, and `raft-namesrv settings set KEY VALUE` or `mqadmin updateNamesrvConfig` (code 318)
   changes them. A node whose file has another value logs that once.
@@ -82,7 +83,7 @@ fn cluster_settings(page: &mut String) {
     page.push_str(&row(&["key", "default", "values", "what it does"]));
     page.push_str(&row(&["---", "---", "---", "---"]));
     let defaults = Settings::default().properties();
-    for setting in &REPLICATED {
+    for setting in replicated_settings() {
         let key = code(setting.name);
         page.push_str(&row(&[&key, &code(&defaults[setting.name]), setting.form, setting.help]));
     }
@@ -97,6 +98,7 @@ fn without_effect(page: &mut String) {
     let replicated = properties.iter().filter(|(key, _)| Settings::kind(key) == SettingKind::WithoutEffect);
     let replicated: Vec<String> = replicated.map(|(key, text)| format!("`{key}={text}`")).collect();
     let _ = write!(page, "{}.\n\n", replicated.join(", "));
+    page.push_str("For the address server of `clusterTest`, a node uses the `productEnvName` that it was started with.\n\n");
     let _ = write!(page, "These are accepted in the file; code 319 shows them as the file has them:\n\n");
     let node_local = JAVA_PATHS.iter().chain(&java_keys::UNUSED_KEYS);
     let node_local: Vec<String> = node_local.map(|key| code(key)).collect();

@@ -1,0 +1,151 @@
+//! Where a node learns the addresses of the upstream nameservers: from a setting, or from an address server.
+
+use crate::limits::UPSTREAM_LIST_BYTES_MAX;
+use crate::node::client::{Error, Identity, http, within};
+use crate::util::text;
+use http_body_util::{BodyExt, Limited};
+use hyper::{Method, StatusCode};
+use raft::check_address;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(crate) const LIST_KEY: &str = "rocketmq.namesrv.addr";
+pub(crate) const DOMAIN_KEY: &str = "rocketmq.namesrv.domain";
+pub(crate) const SUBGROUP_KEY: &str = "rocketmq.namesrv.domain.subgroup";
+pub(crate) const ENVIRONMENT_KEY: &str = "productEnvName";
+
+const ADDRESS_SERVER_PORT: u16 = 8080;
+const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// At least one `host:port`.
+pub(crate) type Addresses = Arc<[String]>;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Source {
+    List(Addresses),
+    Server(AddressServer),
+}
+
+impl Source {
+    /// Reads the settings through `value_of`. As in Java, a list replaces the address server.
+    pub(crate) fn parse<'a>(value_of: impl Fn(&str) -> &'a str) -> Result<Option<Self>, String> {
+        let value = |key| text::undecorated(value_of(key));
+        let invalid = |key, why| format!("{key} is ignored: {why}");
+        let (list, domain) = (value(LIST_KEY), text::ascii_punctuation(value(DOMAIN_KEY)));
+        if !list.is_empty() {
+            return parse_list(list).map(|list| Some(Self::List(list))).map_err(|why| invalid(LIST_KEY, why));
+        }
+        if domain.is_empty() {
+            return Ok(None);
+        }
+        let has_port = domain.contains(':') && !domain.ends_with(']');
+        let address = if has_port { domain } else { format!("{domain}:{ADDRESS_SERVER_PORT}") };
+        check(&address).map_err(|why| invalid(DOMAIN_KEY, why))?;
+        let subgroup = escape(value(SUBGROUP_KEY));
+        let path = match value(ENVIRONMENT_KEY) {
+            "" => format!("/rocketmq/{subgroup}"),
+            environment => format!("/rocketmq/{subgroup}-{}?nofix=1", escape(environment)),
+        };
+        Ok(Some(Self::Server(AddressServer { address, path })))
+    }
+}
+
+/// Percent-encodes the segments of a path.
+fn escape(path: &str) -> String {
+    let escape = |segment: &str| form_urlencoded::byte_serialize(segment.as_bytes()).collect::<String>();
+    path.split('/').map(escape).collect::<Vec<_>>().join("/").replace('+', "%20")
+}
+
+/// Stricter than [`check_address`], which would take a line of an error page for a host.
+fn check(address: &str) -> Result<(), String> {
+    check_address(address)?;
+    let is_plain = address.chars().all(|c| c.is_ascii_alphanumeric() || ".-_:[]%".contains(c));
+    if is_plain { Ok(()) } else { Err(format!("'{address}' is not host:port")) }
+}
+
+fn parse_list(list: &str) -> Result<Addresses, String> {
+    let addresses = text::list(list);
+    addresses.iter().try_for_each(|address| check(address))?;
+    if addresses.is_empty() { Err("the list is empty".to_owned()) } else { Ok(addresses.into()) }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct AddressServer {
+    address: String,
+    path: String,
+}
+
+impl AddressServer {
+    pub(super) fn url(&self) -> String {
+        format!("http://{}{}", self.address, self.path)
+    }
+
+    /// Fetches the list, which is the first line of the page.
+    pub(super) async fn fetch(&self) -> Result<Addresses, String> {
+        let page = within(FETCH_TIMEOUT, self.page()).await?;
+        let lines = text::lines(&page);
+        let first = lines.first().map(|line| line.text()).unwrap_or_default();
+        // The parser's message would quote the page.
+        parse_list(&first).map_err(|_| "its first line is not HOST:PORT;…".to_owned())
+    }
+
+    async fn page(&self) -> Result<bytes::Bytes, Error> {
+        let anonymous = Identity::default();
+        let stream = http::connect(&self.address, &anonymous).await?;
+        let request =
+            http::request(stream, &anonymous, &self.address, Method::GET, &self.path, String::new());
+        let (response, _connection) = request.await.map_err(|_| "it sent no HTTP response")?;
+        if response.status() != StatusCode::OK {
+            return Err(format!("it returned {}", response.status()).into());
+        }
+        Ok(Limited::new(response.into_body(), UPSTREAM_LIST_BYTES_MAX).collect().await?.to_bytes())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(list: &str, domain: &str, subgroup: &str, environment: &str) -> Result<String, String> {
+        let source = Source::parse(|key| match key {
+            LIST_KEY => list,
+            DOMAIN_KEY => domain,
+            SUBGROUP_KEY => subgroup,
+            _ => environment,
+        })?;
+        Ok(match source {
+            None => String::new(),
+            Some(Source::List(list)) => list.join(" "),
+            Some(Source::Server(server)) => server.url(),
+        })
+    }
+
+    #[test]
+    fn list_replaces_the_address_server_and_neither_has_a_default() {
+        assert_eq!(parse("", "", "nsaddr", "center").unwrap(), "");
+        assert_eq!(parse("\"a:1；b：2;\" # test", "web", "nsaddr", "center").unwrap(), "a:1 b:2");
+        assert!(
+            parse("a", "web", "nsaddr", "center")
+                .unwrap_err()
+                .starts_with("rocketmq.namesrv.addr is ignored")
+        );
+        assert!(
+            parse("", "http://web", "nsaddr", "center")
+                .unwrap_err()
+                .starts_with("rocketmq.namesrv.domain is")
+        );
+    }
+
+    #[test]
+    fn url_is_javas_and_names_stay_text() {
+        assert_eq!(
+            parse("", "web", "nsaddr", "center").unwrap(),
+            "http://web:8080/rocketmq/nsaddr-center?nofix=1"
+        );
+        assert_eq!(parse("", "[::1]", "a/b", "").unwrap(), "http://[::1]:8080/rocketmq/a/b");
+        assert_eq!(
+            parse("", "web:81", "g", "a b+?é").unwrap(),
+            "http://web:81/rocketmq/g-a%20b%2B%3F%C3%A9?nofix=1"
+        );
+    }
+}

@@ -79,7 +79,8 @@ impl Default for Timing {
 /// the two retained snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SnapshotPolicy {
-    /// Log bytes since the last snapshot.
+    /// Log bytes since the last snapshot. A large state waits for four times its snapshot's size, up to a third of
+    /// `log_bytes_max`.
     pub log_bytes: u64,
     /// Entries since the last snapshot.
     pub entries: u64,

@@ -1,7 +1,7 @@
 //! Schedules snapshots and log purges. openraft's own policy is disabled: it does not count bytes, and a
 //! failed snapshot write would shut down its core.
 
-use crate::api::AlertKey;
+use crate::api::{AlertKey, SnapshotPolicy};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::log_store::LogStore;
 use crate::consensus::raft::{Raft, matched};
@@ -25,6 +25,15 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// A snapshot counts as stuck after this time, plus the time for its size at [`BYTES_PER_SECOND_MIN`].
 const STUCK_AFTER: Duration = Duration::from_secs(20);
 const BYTES_PER_SECOND_MIN: u64 = 2 << 20;
+/// More would save little CPU, and a restart replays this much log.
+const LOG_BYTES_PER_SNAPSHOT_BYTE: u64 = 4;
+
+/// Returns how much log makes the next snapshot due. That grows with the state, or a large state would spend most of its
+/// CPU on snapshots. The log holds two such stretches, and what is written during a snapshot.
+fn log_bytes_between(policy: &SnapshotPolicy, last_snapshot_bytes: u64) -> u64 {
+    let scaled = last_snapshot_bytes.saturating_mul(LOG_BYTES_PER_SNAPSHOT_BYTE);
+    scaled.min(policy.log_bytes_max / 3).max(policy.log_bytes)
+}
 
 /// Takes snapshots and purges the log that they cover.
 pub(crate) struct SnapshotDriver {
@@ -110,8 +119,7 @@ impl SnapshotDriver {
         let bytes = self.log.appended_bytes().saturating_sub(self.last.log_bytes);
         wanted
             || entries >= policy.entries
-            // Scale with the size of the state, or a large state would keep the disk busy with snapshots.
-            || bytes >= policy.log_bytes.max(self.last.bytes)
+            || bytes >= log_bytes_between(policy, self.last.bytes)
             || self.last.made.elapsed() >= policy.age
     }
 
@@ -176,5 +184,21 @@ impl SnapshotDriver {
         if let Err(e) = self.raft.trigger().purge_log(upto.index).await {
             tracing::debug!("purge: {e}");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn larger_state_has_rarer_snapshots_within_the_limit_of_the_log() {
+        let mib_between = |snapshot_mib: u64, log_max_mib: u64| {
+            let policy = SnapshotPolicy { log_bytes_max: log_max_mib << 20, ..SnapshotPolicy::default() };
+            log_bytes_between(&policy, snapshot_mib << 20) >> 20
+        };
+        assert_eq!([0, 4, 5, 40, 200].map(|snapshot| mib_between(snapshot, 512)), [16, 16, 20, 160, 170]);
+        assert_eq!(mib_between(40, 96), 32);
+        assert_eq!(mib_between(40, 1), 16, "a limit meant for lagging members causes no flood of snapshots");
     }
 }

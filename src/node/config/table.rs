@@ -374,7 +374,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Number(&mut c.node.snapshots.log_bytes),
         (MIB, 64 * GIB),
         "bytes",
-        "take a snapshot after this much log, or the size of the last snapshot if that is more",
+        "take a snapshot after this much log; a large state waits for four times the size of its last snapshot, up to a third of logBytesMax",
     ),
     Setting::number(
         Group::Log,

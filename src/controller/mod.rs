@@ -8,53 +8,28 @@
 //!
 //! Any node executes requests this way. The leader also looks for dead masters, and notifies brokers.
 //!
-//! - `request`, `replies`: the wire format.
-//! - `observed`: which replicas are alive, and whether a group's state can be trusted.
-//! - `replacement`, `departure`, `candidacy`, `restarts`: whether a master may be replaced, and whether a replica may win.
-//! - `rules`, `winner`, `election`, `fence`, `recovery`: the decisions, as pure functions.
-//! - `leader`: the leader's task, around the pure `watchdog`, `newcomers` and `notifier`.
-//! - `brokers`: the questions to brokers, which `inquiry`, `topics`, `fence_probe` and `stopping_masters` ask.
-//! - `operations`, `switchover`, `maintenance`, `status`, `alerts`: what operators do and see.
+//! - `request`: parses the brokers' requests.
+//! - `decisions`: the rules, without I/O.
+//! - `reports`: what operators see.
+//! - `io`: the leader's task, the questions to brokers, and an operator's commands.
 //!
 //! `docs/design/elections.md` gives the reasons.
 
-mod alerts;
-mod brokers;
-mod candidacy;
-mod departure;
-mod election;
-mod fence;
-mod fence_probe;
-mod inquiry;
-mod leader;
-mod maintenance;
-mod newcomers;
-mod notifier;
-mod observed;
-mod operations;
-mod recovery;
-mod replacement;
-mod replies;
+mod decisions;
+mod io;
+mod reports;
 mod request;
-mod restarts;
-mod rules;
-mod status;
-mod stopping_masters;
-mod switchover;
 #[cfg(test)]
 mod tests;
-mod topics;
-mod watchdog;
-mod winner;
 
-pub(crate) use alerts::{GROUP_ALERTS, Summary};
-pub use brokers::Brokers;
-pub(crate) use maintenance::{Maintained, Order};
-pub(crate) use recovery::ForeignGroup;
-pub(crate) use replies::SyncStateData;
+pub(crate) use decisions::recovery::ForeignGroup;
+pub(crate) use decisions::replies::SyncStateData;
+pub use io::brokers::Brokers;
+pub(crate) use io::maintenance::{Maintained, Order};
+pub(crate) use io::switchover::{Manner, Preview};
+pub(crate) use reports::alerts::{GROUP_ALERTS, Summary};
+pub(crate) use reports::status::GroupStatus;
 pub(crate) use request::{GroupRequest, Request, SyncStateSet, is_for_controller};
-pub(crate) use status::GroupStatus;
-pub(crate) use switchover::{Manner, Preview};
 
 use crate::limits::QUEUED_NOTICES_MAX;
 use crate::liveness::{Heartbeat, Liveness, SessionId, Survey};
@@ -62,11 +37,12 @@ use crate::remoting::protocol::Reply;
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::result::SUCCESS;
 use crate::util::counter::Counter;
-use alerts::Troubles;
-use election::Update;
-use observed::{NEXT_HEARTBEAT_WITHIN, Observed};
+use decisions::election::Update;
+use decisions::observed::{NEXT_HEARTBEAT_WITHIN, Observed};
+use decisions::{candidacy, replies, rules, watchdog};
 use parking_lot::Mutex;
 use raft::{Node, NodeId, ReadError, RequestError};
+use reports::alerts::{self, Troubles};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

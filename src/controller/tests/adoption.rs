@@ -1,7 +1,7 @@
 //! Running masters that this controller did not elect.
 
 use super::{Fleet, in_epoch, three};
-use crate::controller::{election, recovery};
+use crate::controller::decisions::{election, recovery};
 use storage::controller::{ControlledGroup, GroupPhase};
 
 #[test]

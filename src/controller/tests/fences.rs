@@ -1,7 +1,7 @@
 //! The fence of a switchover from replica 1 to replica 2.
 
 use super::*;
-use crate::controller::fence::{self, Progress};
+use crate::controller::decisions::fence::{self, Progress};
 use crate::controller::request::SyncStateSet;
 
 /// Has set epoch 1.

@@ -1,8 +1,8 @@
 //! Pauses, excluded replicas, and replicas that are about to stop.
 
 use super::*;
-use crate::controller::alerts::Troubles;
-use crate::controller::maintenance::{Order, plan};
+use crate::controller::io::maintenance::{Order, plan};
+use crate::controller::reports::alerts::Troubles;
 use storage::directives::Directive::{self, Exclude, Pause, Stop};
 use storage::directives::SetDirective;
 

@@ -1,7 +1,7 @@
 //! When the leader raises the set epoch for a replica outside the set.
 
 use super::*;
-use crate::controller::newcomers::Newcomers;
+use crate::controller::decisions::newcomers::Newcomers;
 use std::cell::RefCell;
 
 /// The master drops replica 3, which also dies. It may have been proposed again in between, unless a pass saw it dead first.

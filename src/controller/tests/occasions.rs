@@ -2,8 +2,8 @@
 
 use super::maintenance::directed;
 use super::*;
-use crate::controller::candidacy::Target;
-use crate::controller::winner::{Occasion, choose};
+use crate::controller::decisions::candidacy::Target;
+use crate::controller::decisions::winner::{Occasion, choose};
 use storage::controller::ElectionReason::Disconnected;
 use storage::directives::Directive::{Exclude, Pause, Stop};
 

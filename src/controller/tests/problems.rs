@@ -1,7 +1,7 @@
 //! What the status and the alerts report.
 
 use super::{Fleet, in_epoch, three};
-use crate::controller::alerts::Troubles;
+use crate::controller::reports::alerts::Troubles;
 use storage::controller::{ControlledGroup, Decided};
 use tokio::time::Instant;
 

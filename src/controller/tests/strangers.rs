@@ -1,9 +1,9 @@
 //! Brokers of another RocketMQ cluster that have the same broker name.
 
 use super::{Fleet, NOW, address, closed, decide, heard, in_epoch, source, three};
-use crate::controller::recovery;
+use crate::controller::decisions::recovery;
+use crate::controller::decisions::rules::Refusal;
 use crate::controller::request::GroupRequest;
-use crate::controller::rules::Refusal;
 use crate::liveness::Sighting;
 use storage::controller::{ControlledGroup, GroupPhase};
 

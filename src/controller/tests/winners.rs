@@ -1,10 +1,10 @@
 //! Objections to a winner.
 
 use super::*;
-use crate::controller::candidacy::Objection;
-use crate::controller::election::hold;
-use crate::controller::recovery::force_election;
-use crate::controller::winner::{NoElection, Occasion};
+use crate::controller::decisions::candidacy::Objection;
+use crate::controller::decisions::election::hold;
+use crate::controller::decisions::recovery::force_election;
+use crate::controller::decisions::winner::{NoElection, Occasion};
 use crate::liveness::Sighting;
 
 fn at(offset: i64, mut sighting: Sighting) -> Sighting {

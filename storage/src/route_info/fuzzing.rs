@@ -1,7 +1,7 @@
 //! Fuzz checks: arbitrary bytes, read as an entry or a snapshot, must yield an error or tables that satisfy
 //! the invariants.
 
-use super::chunks::{CHUNK_PLAIN_BYTES_MAX, Record, pack};
+use super::snapshot::chunks::{CHUNK_PLAIN_BYTES_MAX, Record, pack};
 use super::{LoadError, Loader, RouteInfo};
 use crate::command::{
     Cause, Change, Command, DeleteTopic, Origin, Removal, RemoveBrokers, SetWritePermission,

@@ -1,9 +1,10 @@
 //! Invariants of every reachable state, checked when loading a snapshot and in property tests.
 
-use super::audit::AUDIT_RECORDS_MAX;
-use super::deletions::DELETED_TOPICS_MAX;
-use super::topic_table::Totals;
-use super::{BrokerData, RouteInfo, kv};
+use super::changes::deletions::DELETED_TOPICS_MAX;
+use super::changes::kv;
+use super::history::feed::AUDIT_RECORDS_MAX;
+use super::topics::table::Totals;
+use super::{BrokerData, RouteInfo};
 use crate::Position;
 use crate::command::Name;
 use std::collections::BTreeSet;

@@ -8,90 +8,42 @@
 //! Each kind of change has a pure function that computes its effect. Apply executes the result, and
 //! [`RouteInfo::check_registration`] and [`RouteInfo::prepare`] call the same function.
 //!
-//! - `plan`, `register`, `difference`, `conflicts`: registrations, full or as a difference;
-//! - `body_digests`: recognizes repeated no-op requests;
-//! - `topic_changes`: recently changed topics, so that only those are compared again;
-//! - `remove`: broker removals, one or hundreds at a time;
-//! - `stale_entries`: what must leave with a broker or a topic, although Java keeps it;
-//! - `controller`: the controller's decisions, and their effect on routes;
-//! - `cluster_events`, `suspensions`: what the nodes establish on their own;
-//! - `facts`, `deletions`, `tenures`, `recall`: the facts about the past that rules need;
-//! - `topics`, `permissions`, `kv`, `eviction_guard`, `operations`, `users`, `overrides`: the other changes;
-//! - `topic_table`, `topic_leaf`, `sorted_names`, `queue_data`: how topics are stored;
-//! - `topic_row`, `topic`: how they are read;
-//! - `size`, `growth`: the size of the tables and the limits that the leader enforces;
-//! - `effort`: the estimated cost of a change;
-//! - `cluster_version`: which changes the cluster accepts;
-//! - `audit`, `history`, `sections`, `ring`: the change feed and the history;
-//! - `invariants`: consistency checks;
-//! - `hash`, `chunks`, `load`, `topic_records`: hashing, writing and loading snapshots.
+//! - `tables`: the state and its accessors, with `topics` for the compact form of the largest table;
+//! - `changes`: what each command does;
+//! - `history`: the change feed and the history;
+//! - `admission`: the leader's checks before it proposes a command;
+//! - `snapshot`: hashing, writing and loading a state;
+//! - `invariants`: consistency checks.
 
-mod audit;
-mod body_digests;
-mod chunks;
-mod cluster_events;
-mod cluster_version;
-mod conflicts;
-mod controller;
-mod deletions;
-mod difference;
-mod directives;
-mod effort;
-mod eviction_guard;
-mod facts;
+mod admission;
+mod changes;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
-mod growth;
-mod hash;
 mod history;
 mod invariants;
-mod kv;
-mod load;
-mod operations;
-mod overrides;
-mod permissions;
-mod plan;
-mod prepare;
-mod queue_data;
-mod recall;
-mod register;
-mod remove;
-mod ring;
-mod sections;
-mod size;
-mod sorted_names;
-mod stale_entries;
-mod suspensions;
+mod snapshot;
 mod tables;
-mod tenures;
 #[cfg(test)]
 mod tests;
-mod topic;
-mod topic_changes;
-mod topic_leaf;
-mod topic_records;
-mod topic_row;
-mod topic_table;
 mod topics;
-mod users;
 
-pub use audit::{AUDIT_RECORDS_MAX, may_lack_topics};
-pub use chunks::{CHUNK_FORMAT, Chunks};
-#[doc(hidden)]
-pub use facts::PermissionOverride;
-pub use hash::{HASH_FORMAT, StateHash};
-pub use kv::ORDER_TOPIC_CONFIG;
-pub use load::{LoadError, Loader};
-#[doc(hidden)]
-pub use queue_data::{QueueDataId, QueueDataVersion};
-pub use ring::AuditRecord;
-#[doc(hidden)]
-pub use sections::Section;
+pub use changes::kv::ORDER_TOPIC_CONFIG;
+pub use history::feed::{AUDIT_RECORDS_MAX, may_lack_topics};
+pub use snapshot::chunks::{CHUNK_FORMAT, Chunks};
+pub use snapshot::hash::{HASH_FORMAT, StateHash};
+pub use snapshot::load::{LoadError, Loader};
 #[doc(hidden)]
 pub use tables::Given;
+#[doc(hidden)]
+pub use tables::facts::PermissionOverride;
+pub use tables::ring::AuditRecord;
+#[doc(hidden)]
+pub use tables::sections::Section;
+pub use tables::topic_row::TopicRow;
 pub use tables::{BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo};
-pub use topic::{QueueList, Topic};
-pub use topic_row::TopicRow;
+#[doc(hidden)]
+pub use topics::queue_data::{QueueDataId, QueueDataVersion};
+pub use topics::topic::{QueueList, Topic};
 
 use crate::command::{Change, Command, Origin, Registration};
 use crate::deliberate_bug::Bug;

@@ -2,7 +2,7 @@
 
 use super::world::{Reg, TWO, World, bytes};
 use crate::command::PutKv;
-use crate::route_info::chunks::{Head, Record, pack};
+use crate::route_info::snapshot::chunks::{Head, Record, pack};
 use crate::route_info::{LoadError, Loader, RouteInfo};
 use crate::snapshots::CHUNK_BYTES_MAX;
 use crate::split_mix::SplitMix;
@@ -111,7 +111,7 @@ fn large_value_spans_chunks() {
 fn incompressible_data_fits_in_a_chunk() {
     let mut random = SplitMix::new(1);
     let noise = std::iter::repeat_with(|| random.below(256) as u8);
-    let plain: Vec<u8> = noise.take(crate::route_info::chunks::CHUNK_PLAIN_BYTES_MAX).collect();
+    let plain: Vec<u8> = noise.take(crate::route_info::snapshot::chunks::CHUNK_PLAIN_BYTES_MAX).collect();
     let chunk = pack(&plain);
     assert!(chunk.len() > plain.len() && chunk.len() <= CHUNK_BYTES_MAX);
 }

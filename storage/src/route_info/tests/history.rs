@@ -3,7 +3,7 @@
 use super::world::{Reg, World, asked, command};
 use crate::limits::{HISTORY_BYTES_MAX, HISTORY_NAME_BYTES_MAX, TOPIC_BYTES_MAX};
 use crate::outcome::Event;
-use crate::route_info::ring::{CountedRecord, Ring};
+use crate::route_info::tables::ring::{CountedRecord, Ring};
 use crate::route_info::{AUDIT_RECORDS_MAX, AuditRecord, RouteInfo};
 use crate::testing::snapshots::reloaded;
 use crate::{LogId, Position};

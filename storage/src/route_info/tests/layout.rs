@@ -4,7 +4,7 @@ use super::world::{Reg, World};
 use crate::command::{Cause, Change, Name, QueueConfig, Removal, RemoveBrokers};
 use crate::outcome::Event;
 use crate::route_info::RouteInfo;
-use crate::route_info::chunks::{CHUNK_HEAD_BYTES, Record};
+use crate::route_info::snapshot::chunks::{CHUNK_HEAD_BYTES, Record};
 use crate::testing::snapshots::reloaded;
 use crate::{ClusterVersion, format};
 use proptest::prelude::*;

@@ -1,0 +1,112 @@
+//! What an election, or the loss of a master, does to a group.
+
+use super::candidacy::ranked;
+use super::observed::Observed;
+use super::restarts;
+use super::winner::{self, NoElection, Occasion, has_living_member};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use storage::controller::{ControlledGroup, Election, ElectionReason, GroupChange, GroupNotes, GroupPhase};
+
+/// Stopped brokers may hold epochs that rebuilt state lacks, so its first election skips this many.
+pub(super) const MASTER_EPOCH_MARGIN: i32 = 1_000;
+
+/// A group's next state, and its description for the history.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::controller) struct Update {
+    pub(in crate::controller) group: ControlledGroup,
+    pub(in crate::controller) change: GroupChange,
+}
+
+fn next_epoch(group: &ControlledGroup) -> i32 {
+    let skipped = group.notes.adopted_epoch.map_or(0, |epoch| epoch.saturating_add(MASTER_EPOCH_MARGIN));
+    group.master_epoch.max(skipped).saturating_add(1)
+}
+
+/// Holds an election. Every new master comes from here, unless it is imported or adopted.
+pub(in crate::controller) fn hold(seen: &Observed<'_>, occasion: Occasion) -> Result<Update, NoElection> {
+    let (id, reason) = winner::choose(seen, occasion)?;
+    Ok(elect(seen, id, reason))
+}
+
+/// Makes `id` the master in the next epoch.
+fn elect(seen: &Observed<'_>, id: i64, reason: ElectionReason) -> Update {
+    let before = &*seen.group;
+    let group = ControlledGroup {
+        master: Some(id),
+        former_master: before.master.or(before.former_master),
+        master_epoch: next_epoch(before),
+        sync_state_set: BTreeSet::from([id]),
+        set_epoch: before.set_epoch.saturating_add(1),
+        phase: GroupPhase::Active,
+        notes: GroupNotes::default(),
+        ..before.clone()
+    };
+    let election = Election {
+        id,
+        address: group.address(id).cloned().unwrap_or_default(),
+        master_epoch: group.master_epoch,
+        reason,
+        is_unclean: reason != ElectionReason::First && !before.sync_state_set.contains(&id)
+            || restarts::is_unclean(seen, id)
+            || may_go_on_without(seen, id),
+        candidates: ranked(seen),
+    };
+    Update { group, change: GroupChange::MasterElected(election) }
+}
+
+/// Returns whether the last master and another member may be running, cut off from the nodes. A 5.5.0 master then
+/// drops the winner, and keeps acknowledging with that member.
+fn may_go_on_without(seen: &Observed<'_>, winner: i64) -> bool {
+    let group = &*seen.group;
+    // A close does not rule that out: a broker also closes a connection on which its requests time out.
+    let is_heard = |id: i64| seen.is_alive(id) && seen.is_responsive(id);
+    let is_unheard = |id: i64| id != winner && !is_heard(id) && !seen.has_restarted(id);
+    group.master.or(group.former_master).is_some_and(|master| {
+        is_unheard(master)
+            && !seen.is_alive(master)
+            && group.sync_state_set.iter().any(|id| *id != master && is_unheard(*id))
+    })
+}
+
+/// Records the restart that a code 1003 shows. A master is deposed at once, because it already serves replication,
+/// and its slaves cut their logs to match when they reconnect.
+pub(super) fn record_restart(seen: &Observed<'_>, id: i64) -> Option<Update> {
+    let mut group = restarts::is_news(seen, id).then(|| (*seen.group).clone())?;
+    group.notes.restarted.insert(id);
+    if group.master != Some(id) {
+        return Some(Update { group, change: GroupChange::Restarted { id } });
+    }
+    let seen = &seen.with_group(Arc::new(group));
+    Some(
+        hold(seen, Occasion::MasterRestarted)
+            .unwrap_or_else(|_| lose_master(seen, id, ElectionReason::Restarted)),
+    )
+}
+
+/// Replaces a dead master, or records that the group has none. Does nothing while no replica is running, so
+/// that a group that was unreachable as a whole keeps its master.
+pub(super) fn fail_over(seen: &Observed<'_>, master: i64, reason: ElectionReason) -> Option<Update> {
+    hold(seen, Occasion::MasterDied(reason)).ok().or_else(|| {
+        let waits = seen.is_paused() || has_living_member(seen) || seen.candidates().is_empty();
+        (!waits).then(|| lose_master(seen, master, reason))
+    })
+}
+
+fn lose_master(seen: &Observed<'_>, master: i64, reason: ElectionReason) -> Update {
+    let group = without_master(&seen.group);
+    let change = GroupChange::MasterLost { id: master, master_epoch: group.master_epoch, reason };
+    Update { group, change }
+}
+
+/// Starts an epoch without a master. Brokers ask for an election when they see it.
+pub(in crate::controller) fn without_master(group: &ControlledGroup) -> ControlledGroup {
+    ControlledGroup {
+        master: None,
+        former_master: group.master,
+        notes: GroupNotes { fence: None, ..group.notes.clone() },
+        master_epoch: next_epoch(group),
+        phase: if group.phase == GroupPhase::Imported { GroupPhase::Active } else { group.phase },
+        ..group.clone()
+    }
+}

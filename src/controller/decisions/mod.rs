@@ -1,0 +1,22 @@
+//! What the controller decides, as pure functions and state machines. Nothing here waits, or reads a clock.
+//!
+//! - `observed`: which replicas are alive, and whether a group's state can be trusted.
+//! - `replacement`, `departure`, `candidacy`, `restarts`: whether a master may be replaced, and whether a replica may win.
+//! - `winner`, `election`, `fence`, `recovery`: who wins, and what that does to a group.
+//! - `rules`, `replies`: the answers to brokers' requests.
+//! - `watchdog`, `newcomers`, `notifier`: what the leader does without a request.
+
+pub(super) mod candidacy;
+pub(super) mod departure;
+pub(super) mod election;
+pub(super) mod fence;
+pub(super) mod newcomers;
+pub(super) mod notifier;
+pub(super) mod observed;
+pub(super) mod recovery;
+pub(super) mod replacement;
+pub(super) mod replies;
+pub(super) mod restarts;
+pub(super) mod rules;
+pub(super) mod watchdog;
+pub(super) mod winner;

@@ -1,0 +1,130 @@
+//! Decides which brokers to tell about an election (code 1008), as a pure state machine.
+//!
+//! A notice is oneway, so it is repeated until the broker shows the new epoch. The order matters. A deposed
+//! master must stop accepting messages before its successor stops copying them. And a slave that connects
+//! before the new master is ready backs off for 5 s.
+
+use super::observed::Observed;
+use super::replies;
+use crate::remoting::wire::RemotingCommand;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use storage::command::Name;
+use storage::controller::GroupPhase;
+
+/// Users' log filters name this.
+const LOG_TARGET: &str = "raft_namesrv::controller::notifier";
+
+/// How long the brokers of one stage may delay the next.
+const STAGE_WAIT: Duration = Duration::from_millis(500);
+/// The delay before the first repetition. It then doubles.
+const REPEAT_MIN: Duration = Duration::from_secs(1);
+const REPEAT_MAX: Duration = Duration::from_secs(60);
+/// The delay that follows the third notice.
+const REPORT_AT: Duration = Duration::from_secs(4);
+/// For this long after an election, the leader also asks the other nodes which replicas are alive.
+const RECENT_FOR: Duration = Duration::from_secs(2);
+
+/// The state of one leader's term. All times are this node's in-service time.
+#[derive(Debug, Default)]
+pub(in crate::controller) struct Notifier {
+    groups: BTreeMap<Name, Announcement>,
+}
+
+#[derive(Debug)]
+struct Announcement {
+    master_epoch: i32,
+    since: Duration,
+    /// By replica id.
+    sent: BTreeMap<i64, Schedule>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Schedule {
+    first: Duration,
+    next: Duration,
+    delay: Duration,
+}
+
+impl Notifier {
+    /// Returns whether a group's election is recent, or is new to this leader.
+    pub(in crate::controller) fn is_recent(&self, seen: &Observed<'_>, now: Duration) -> bool {
+        let known =
+            self.groups.get(seen.broker).filter(|known| known.master_epoch == seen.group.master_epoch);
+        known.is_none_or(|known| now < known.since + RECENT_FOR)
+    }
+
+    /// Drops the groups that no longer exist. `brokers` is sorted.
+    pub(in crate::controller) fn retain(&mut self, brokers: &[Name]) {
+        if self.groups.len() > brokers.len() {
+            self.groups.retain(|broker, _| brokers.binary_search(broker).is_ok());
+        }
+    }
+
+    /// Returns the notices that are due in a group, with their target addresses.
+    pub(in crate::controller) fn due(
+        &mut self,
+        seen: &Observed<'_>,
+        now: Duration,
+    ) -> Vec<(Name, RemotingCommand)> {
+        let group = &*seen.group;
+        let fresh = || Announcement { master_epoch: group.master_epoch, since: now, sent: BTreeMap::new() };
+        let announcement = self.groups.entry(seen.broker.clone()).or_insert_with(fresh);
+        if announcement.master_epoch != group.master_epoch {
+            *announcement = fresh();
+        }
+        let mut due = Vec::new();
+        let mut waiting_stage = None;
+        for (stage, id) in uninformed(seen) {
+            if waiting_stage.is_some_and(|waiting| stage > waiting) {
+                break;
+            }
+            let schedule =
+                announcement.sent.entry(id).or_insert(Schedule { first: now, next: now, delay: REPEAT_MIN });
+            if now >= schedule.next {
+                if schedule.delay == REPORT_AT && !seen.has_taken_role(id) {
+                    tracing::warn!(target: LOG_TARGET, broker = %seen.broker, id, "a running replica has ignored two notices of its role; check its log, its user and its TLS settings");
+                }
+                schedule.next = now + schedule.delay;
+                schedule.delay = (schedule.delay * 2).min(REPEAT_MAX);
+                due.extend(group.address(id).map(|address| (address.clone(), replies::role_notice(group))));
+            }
+            if now < schedule.first + STAGE_WAIT {
+                waiting_stage = Some(stage);
+            }
+        }
+        due
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    FormerMaster,
+    Master,
+    Slaves,
+}
+
+/// Returns the living replicas that do not show the current epoch, in the order in which to tell them.
+fn uninformed(seen: &Observed<'_>) -> Vec<(Stage, i64)> {
+    let group = &*seen.group;
+    if group.master.is_none()
+        || group.phase != GroupPhase::Active
+        || !seen.table.settings().notifies_role_changes()
+    {
+        return Vec::new();
+    }
+    let stage = |id: &i64| {
+        let stage = match Some(*id) {
+            id if id == group.master => Stage::Master,
+            id if id == group.former_master => Stage::FormerMaster,
+            _ => Stage::Slaves,
+        };
+        let shown = seen.shown_epoch(*id);
+        // A slave that has never had a role is starting, and gets one in the reply to its own request.
+        let is_starting = stage == Stage::Slaves && shown <= 0;
+        (shown < group.master_epoch && !is_starting && seen.is_alive(*id)).then_some((stage, *id))
+    };
+    let mut all: Vec<_> = group.replicas.keys().filter_map(stage).collect();
+    all.sort_unstable();
+    all
+}

@@ -1,0 +1,247 @@
+//! Interprets what the nodes have seen of a group. `presence` says which replicas are running.
+
+mod presence;
+
+pub(in crate::controller) use presence::{NEXT_HEARTBEAT_WITHIN, Presence};
+
+use crate::liveness::{Heartbeat, Link, Sighting, Survey};
+use presence::{is_running, may_be_current};
+use std::sync::Arc;
+use std::time::Duration;
+use storage::RouteInfo;
+use storage::command::{MASTER_ID, Name};
+use storage::controller::{Candidate, ControlledGroup, GroupPhase};
+use storage::directives::Directive;
+use storage::route_info::BrokerLiveInfo;
+
+/// A winner that misses its notice learns of its role at its next poll, within 5 s.
+const ROLE_TAKEN_WITHIN_MS: u64 = 15_000;
+
+/// A group's replicated state, its registrations and its heartbeats.
+#[derive(Debug, Clone)]
+pub(in crate::controller) struct Observed<'a> {
+    pub(in crate::controller) broker: &'a Name,
+    pub(in crate::controller) group: Arc<ControlledGroup>,
+    pub(in crate::controller) table: &'a RouteInfo,
+    sightings: &'a [Sighting],
+    /// See [`Survey::in_service`].
+    in_service: Duration,
+    /// See [`Survey::is_partial`].
+    pub(in crate::controller) is_partial: bool,
+}
+
+impl<'a> Observed<'a> {
+    pub(in crate::controller) fn new(table: &'a RouteInfo, broker: &'a Name, survey: &'a Survey) -> Self {
+        let group = table.controlled_group(broker);
+        let Survey { in_service, is_partial, .. } = *survey;
+        Self { broker, group, table, sightings: survey.of(broker), in_service, is_partial }
+    }
+
+    /// Returns the same observations for another state of the group.
+    pub(super) fn with_group(&self, group: Arc<ControlledGroup>) -> Self {
+        Self { group, ..*self }
+    }
+
+    /// Returns whether a broker belongs to another RocketMQ cluster, and merely has the same broker name. The
+    /// recorded master never does, since earlier releases could elect such a broker.
+    pub(super) fn is_stranger(&self, cluster: &Name, address: &Name) -> bool {
+        let group = &*self.group;
+        !group.is_absent() && group.cluster != *cluster && group.master_address() != Some(address)
+    }
+
+    /// Returns whether a broker that claims to be the master runs outside controller mode. A deposed master makes
+    /// that claim too, but it sends heartbeats.
+    pub(in crate::controller) fn is_plain_claimant(&self, address: &Name) -> bool {
+        let group = &*self.group;
+        let mut ids = group.replicas.keys().copied().filter(|id| group.address(*id) == Some(address));
+        let is_gone = |id| {
+            self.has_waited_for(id)
+                && self.presence(id) == Presence::Silent
+                && self.sightings_of(id).all(|s| s.link != Link::Open)
+        };
+        match group.phase {
+            GroupPhase::Active => group.master_address() != Some(address) && ids.all(is_gone),
+            GroupPhase::Imported => ids.next().is_none(),
+            GroupPhase::New | GroupPhase::Restored { .. } => false,
+        }
+    }
+
+    /// Returns the cluster that the broker at this address says it is in.
+    pub(super) fn cluster_at(&self, address: &Name) -> Option<Name> {
+        let heard = self.sightings.iter().find(|s| is_running(s) && s.heartbeat.address == *address);
+        let registered = || Some(self.table.broker_key(self.broker, address)?.cluster);
+        heard.map(|sighting| sighting.heartbeat.cluster.clone()).or_else(registered)
+    }
+
+    fn sightings(&self) -> impl Iterator<Item = &'a Sighting> + Clone {
+        self.sightings.iter().filter(|s| !self.is_stranger(&s.heartbeat.cluster, &s.heartbeat.address))
+    }
+
+    /// Returns the sightings of a replica. A process with its id at another address is not that replica.
+    pub(in crate::controller) fn sightings_of(&self, id: i64) -> impl Iterator<Item = &'a Sighting> + Clone {
+        let address = self.group.address(id);
+        self.sightings().filter(move |s| s.heartbeat.id == id && Some(&s.heartbeat.address) == address)
+    }
+
+    pub(in crate::controller) fn newest(&self, id: i64) -> Option<&'a Sighting> {
+        self.sightings_of(id).min_by_key(|sighting| sighting.age)
+    }
+
+    /// Returns the heartbeats that may describe a replica's present log. Around a restart, the order of arrival proves
+    /// nothing: a partition or a paused node can deliver those of the earlier process last.
+    fn possible_logs(&self, id: i64) -> impl Iterator<Item = &'a Heartbeat> {
+        let has_restarted = self.has_restarted(id);
+        let open = self.sightings_of(id).filter(move |sighting| has_restarted && may_be_current(sighting));
+        let newest = self.newest(id).filter(|_| open.clone().next().is_none());
+        open.chain(newest).map(|sighting| &sighting.heartbeat)
+    }
+
+    /// Returns the heartbeat with the least that a replica's log may hold.
+    pub(super) fn assured_log(&self, id: i64) -> Option<&'a Heartbeat> {
+        self.possible_logs(id).min_by_key(|heartbeat| heartbeat.max_offset)
+    }
+
+    pub(in crate::controller) fn has_lost_log(&self, id: i64) -> bool {
+        self.assured_log(id).is_some_and(|heartbeat| heartbeat.has_lost_log)
+    }
+
+    pub(in crate::controller) fn has_restarted(&self, id: i64) -> bool {
+        self.group.notes.restarted.contains(&id)
+    }
+
+    pub(in crate::controller) fn is_directed(&self, directive: Directive) -> bool {
+        self.table.directive(self.broker, directive).is_some()
+    }
+
+    pub(super) fn is_excluded(&self, id: i64) -> bool {
+        self.is_directed(Directive::Exclude(id))
+    }
+
+    pub(in crate::controller) fn is_paused(&self) -> bool {
+        self.table.pause(self.broker).is_some()
+    }
+
+    /// Returns whether a master that is starting may be given its current epoch. A broker that takes the role
+    /// records the end of its log as the start of the epoch. If that differs from what its slaves have recorded,
+    /// they discard the epoch's messages, or never replicate again.
+    pub(super) fn may_resume_epoch(&self, master: i64) -> bool {
+        let has_messages = |h: &Heartbeat| h.epoch >= self.group.master_epoch && h.max_offset > 0;
+        let mut in_sync = self.group.sync_state_set.iter().flat_map(|id| self.sightings_of(*id));
+        self.sightings_of(master).any(is_running)
+            && !in_sync.any(|sighting| has_messages(&sighting.heartbeat))
+    }
+
+    /// Returns the replicas that could take over right now.
+    pub(in crate::controller) fn candidates(&self) -> Vec<Candidate> {
+        let candidate = |id: &i64| {
+            // A node that was paused reads old heartbeats last, so the newest is not always the best.
+            let fresh = self.sightings_of(*id).filter(|sighting| is_running(sighting));
+            let best = fresh.map(|sighting| &sighting.heartbeat).max_by_key(|h| (h.epoch, h.max_offset))?;
+            // After a restart, the best may be that of the earlier process.
+            let best = if self.has_restarted(*id) { self.assured_log(*id)? } else { best };
+            Some(Candidate {
+                id: *id,
+                epoch: best.epoch,
+                max_offset: best.max_offset,
+                priority: best.priority,
+                is_in_sync: self.group.sync_state_set.contains(id),
+            })
+        };
+        self.group.replicas.keys().filter_map(candidate).collect()
+    }
+
+    /// Returns the current sightings of all processes with this broker name, known to the group or not.
+    pub(super) fn running_sightings(&self) -> impl Iterator<Item = &'a Sighting> {
+        self.sightings().filter(|sighting| is_running(sighting))
+    }
+
+    /// Returns the brokers that are in the routes under this broker name, with their addresses.
+    pub(super) fn registrations(&self) -> impl Iterator<Item = (&'a Name, &'a BrokerLiveInfo)> {
+        let (table, broker) = (self.table, self.broker);
+        let slots = table.group(broker).into_iter().flat_map(|routed| routed.brokers.iter());
+        slots.filter_map(move |(_, address)| {
+            table.broker_key(broker, address).filter(|key| !self.is_stranger(&key.cluster, address))?;
+            Some((address, table.registered_at(broker, address)?))
+        })
+    }
+
+    /// Before the first election, returns the address of the broker that is or was the master outside controller
+    /// mode. Only it may win: a slave does not replicate while it waits for a role.
+    pub(in crate::controller) fn plain_master(&self) -> Option<&Name> {
+        let routed =
+            self.registrations().find_map(|(address, live)| (live.id == MASTER_ID).then_some(address));
+        routed.or(self.group.notes.plain_master.as_ref()).filter(|_| self.group.phase == GroupPhase::New)
+    }
+
+    /// Returns a replica's entry in the routes.
+    pub(in crate::controller) fn registration(&self, id: i64) -> Option<&'a BrokerLiveInfo> {
+        let own = self.group.address(id)?;
+        self.registrations().find_map(|(address, live)| (address == own).then_some(live))
+    }
+
+    /// Returns whether a replica has registered in the current epoch. Heartbeats are no evidence: they go on while a
+    /// change of role hangs.
+    pub(in crate::controller) fn has_taken_role(&self, id: i64) -> bool {
+        match self.registration(id) {
+            Some(live) if registered_epoch(live) == 0 => {
+                self.group.notes.elected.is_none_or(|elected| live.incarnation.index > elected.revision)
+            }
+            Some(live) => registered_epoch(live) >= self.group.master_epoch,
+            // If no replica is in the routes, the brokers may use other nameservers.
+            None => self.registrations().next().is_none(),
+        }
+    }
+
+    /// Returns whether the last winner should have registered as the master by now, and has not.
+    pub(in crate::controller) fn is_winner_overdue(&self, unix_ms: u64) -> bool {
+        let group = &*self.group;
+        let Some((master, elected)) = group.master.zip(group.notes.elected) else { return false };
+        // Only a working master makes the set grow.
+        group.sync_state_set.len() == 1
+            && unix_ms >= elected.unix_ms.saturating_add(ROLE_TAKEN_WITHIN_MS)
+            && !self.has_taken_role(master)
+    }
+
+    /// Returns the highest master epoch that a replica has shown, by registration or by heartbeat.
+    pub(super) fn shown_epoch(&self, id: i64) -> i32 {
+        let stored = self.sightings_of(id).map(|sighting| sighting.heartbeat.epoch);
+        stored.chain(self.registration(id).map(registered_epoch)).max().unwrap_or(0)
+    }
+
+    /// Returns the highest master epoch that any process with this broker name shows.
+    pub(super) fn highest_shown_epoch(&self) -> i32 {
+        let stored = self.sightings().map(|sighting| sighting.heartbeat.epoch);
+        stored.chain(self.registrations().map(|(_, live)| registered_epoch(live))).max().unwrap_or(0)
+    }
+
+    /// Returns whether the brokers may know of elections that the group's state lacks. An election based on it
+    /// could then produce a second master for an epoch, or discard acknowledged messages.
+    pub(in crate::controller) fn is_outdated(&self) -> bool {
+        let group = &*self.group;
+        // A store accepts an epoch that equals its last one, and an election may be committed during a survey.
+        let is_beyond_next = |epoch: i32| epoch > group.master_epoch.saturating_add(1);
+        match group.phase {
+            GroupPhase::Restored { .. } => true,
+            GroupPhase::New => {
+                let has_had_role = |sighting: &Sighting| {
+                    let heartbeat = &sighting.heartbeat;
+                    let is_known = group.address(heartbeat.id) == Some(&heartbeat.address);
+                    if is_known { is_beyond_next(heartbeat.epoch) } else { heartbeat.epoch > 0 }
+                };
+                self.registrations().any(|(_, live)| registered_epoch(live) > 0)
+                    || self.running_sightings().any(has_had_role)
+            }
+            GroupPhase::Active | GroupPhase::Imported => {
+                let mut in_sync = group.sync_state_set.iter().flat_map(|id| self.sightings_of(*id));
+                self.registrations()
+                    .any(|(_, live)| live.id == MASTER_ID && registered_epoch(live) > group.master_epoch)
+                    || in_sync.any(|sighting| is_beyond_next(sighting.heartbeat.epoch))
+            }
+        }
+    }
+}
+
+/// Returns the master epoch that a broker registered with: its `stateVersion`, which is 0 outside controller mode.
+pub(super) fn registered_epoch(live: &BrokerLiveInfo) -> i32 {
+    i32::try_from(live.data_version.state_version).unwrap_or(0)
+}

@@ -1,0 +1,93 @@
+//! Whether a master may be replaced. The losers of an election truncate their logs, so it needs evidence.
+
+use super::observed::{Observed, Presence};
+use crate::liveness::Link;
+use std::time::Duration;
+use storage::controller::ElectionReason;
+
+/// During a mass silence, a master gets this many times its timeout.
+const MASS_SILENCE_TIMEOUTS: u32 = 3;
+
+/// What the leader knows beyond the current survey. All times are in-service time.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::controller) struct Memory {
+    /// The time since the master's last heartbeat in any survey of this term.
+    pub(super) unheard_for: Duration,
+    pub(super) leading_for: Duration,
+    pub(super) since_mass_silence: Option<Duration>,
+}
+
+/// Why a master stays.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::controller) enum Objection {
+    /// A node hears it, or it has not had time to reach one.
+    Alive,
+    /// A node that is missing now, or has restarted, may have heard it.
+    MayHaveBeenHeard,
+    /// No other replica stayed in contact, so the fault may be the network's or the nodes'.
+    NoWitness,
+    /// Most masters fell silent together.
+    MassSilence,
+    /// The decision needs the leader's [`Memory`].
+    LeftToLeader,
+}
+
+/// Returns the reason to elect another master. Only the leader's watchdog has a `memory`.
+pub(in crate::controller) fn may_replace(
+    seen: &Observed<'_>,
+    memory: Option<Memory>,
+) -> Result<ElectionReason, Objection> {
+    match seen.group.master.zip(seen.master_presence()) {
+        None => Ok(ElectionReason::NoMaster),
+        Some((_, Presence::Alive)) => Err(Objection::Alive),
+        Some((master, Presence::Disconnected)) => {
+            check_disconnect(seen, master, memory).map(|()| ElectionReason::Disconnected)
+        }
+        Some((master, Presence::Silent)) => {
+            check_silence(seen, master, memory, seen.timeout(master)).map(|()| ElectionReason::TimedOut)
+        }
+    }
+}
+
+fn check_disconnect(seen: &Observed<'_>, master: i64, memory: Option<Memory>) -> Result<(), Objection> {
+    if seen.is_partial {
+        // The missing node may have heard the master well after it closed its other connections.
+        let unheard_for = memory.ok_or(Objection::LeftToLeader)?.unheard_for;
+        if unheard_for + seen.timeout(master) / 4 < seen.silence(master) {
+            return Err(Objection::MayHaveBeenHeard);
+        }
+    }
+    // A node of an earlier release does not restart `steady` at the close. Its `idle` is the next best bound.
+    let closed = seen.sightings_of(master).filter(|sighting| sighting.link == Link::ClosedByPeer);
+    let closed_for = closed.map(|sighting| sighting.steady.min(sighting.idle)).min();
+    check_witness(seen, master, closed_for.unwrap_or_default())
+}
+
+pub(super) fn check_silence(
+    seen: &Observed<'_>,
+    master: i64,
+    memory: Option<Memory>,
+    timeout: Duration,
+) -> Result<(), Objection> {
+    let Some(Memory { unheard_for, leading_for, since_mass_silence }) = memory else {
+        return check_witness(seen, master, timeout).and(Err(Objection::LeftToLeader));
+    };
+    // Before this term, the missing node may have been the only one to hear the master.
+    let silent_for = if seen.is_partial { unheard_for.min(leading_for) } else { unheard_for };
+    if silent_for < timeout {
+        return Err(Objection::MayHaveBeenHeard);
+    }
+    check_witness(seen, master, timeout)?;
+    // Masters also return one after another, so the last ones get another timeout.
+    if since_mass_silence.is_some_and(|since| since < timeout) && silent_for < timeout * MASS_SILENCE_TIMEOUTS
+    {
+        return Err(Objection::MassSilence);
+    }
+    Ok(())
+}
+
+/// Checks that another replica has been heard throughout `duration`.
+fn check_witness(seen: &Observed<'_>, master: i64, duration: Duration) -> Result<(), Objection> {
+    let has_witness = seen.group.replicas.keys().any(|id| *id != master && seen.has_run_for(*id, duration));
+    if has_witness { Ok(()) } else { Err(Objection::NoWitness) }
+}

@@ -1,0 +1,103 @@
+//! Members of the SyncStateSet that have restarted. Being in sync is a fact about a process: the next one may lack
+//! the log, or its tail.
+
+use super::observed::Observed;
+use crate::liveness::Heartbeat;
+use storage::controller::{Candidate, GroupPhase};
+use storage::deliberate_bug::Bug;
+
+/// How many heartbeat timeouts a restarted member waits for the other replicas.
+pub(super) const WAIT_TIMEOUTS: u32 = 6;
+
+/// Why a restarted member may lack acknowledged messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::controller) enum Doubt {
+    /// This replica has not returned.
+    Missing(i64),
+    /// This replica has more.
+    LongerLog(i64),
+}
+
+/// Returns whether this replica's code 1003 is a restart to record.
+pub(super) fn is_news(seen: &Observed<'_>, id: i64) -> bool {
+    let group = &*seen.group;
+    // An imported master is not heard, so its slaves could not show that they have caught up.
+    let is_watched = group.phase == GroupPhase::Active || group.master == Some(id);
+    let has_copy_to_lose = group.sync_state_set.contains(&id) && group.replicas.len() > 1;
+    is_watched && has_copy_to_lose && seen.table.keeps_group_notes() && !seen.is_outdated() && !seen.has_restarted(id)
+        // No broker starts that fast, so the request was delayed.
+        && !seen.has_current_offset(id)
+        && !Bug::RestartIsTrusted.is_on()
+}
+
+/// Returns the first candidate that is a member and has run without a break.
+pub(super) fn unbroken(seen: &Observed<'_>, candidates: &[Candidate]) -> Option<Candidate> {
+    candidates.iter().copied().find(|c| c.is_in_sync && !seen.has_restarted(c.id) && seen.is_responsive(c.id))
+}
+
+/// Returns a restarted slave that has the log of its running master.
+pub(super) fn caught_up(seen: &Observed<'_>) -> Option<i64> {
+    let offset = |id| {
+        seen.assured_log(id).filter(|_| seen.has_current_offset(id)).map(|heartbeat| heartbeat.max_offset)
+    };
+    let target = offset(seen.group.master?)?;
+    seen.group.notes.restarted.iter().copied().find(|id| offset(*id) >= Some(target))
+}
+
+/// Returns whether a starting replica may become a slave. Its master may be restarting too, with a shorter log.
+pub(super) fn may_follow(seen: &Observed<'_>, id: i64) -> bool {
+    !seen.has_restarted(id) || seen.group.master.is_some_and(|master| seen.is_responsive(master))
+}
+
+/// Returns the reason not to elect this replica yet.
+pub(in crate::controller) fn hold(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
+    let has_waited = |member: &i64| seen.has_run_for(*member, seen.timeout(*member) * WAIT_TIMEOUTS);
+    doubt(seen, id).filter(|doubt| match doubt {
+        Doubt::Missing(_) => {
+            !seen.group.notes.restarted.iter().any(has_waited)
+                && !seen.table.settings().allows_unclean_election()
+        }
+        Doubt::LongerLog(_) => true,
+    })
+}
+
+/// Returns whether an election of this replica must raise an alert.
+pub(in crate::controller) fn is_unclean(seen: &Observed<'_>, id: i64) -> bool {
+    seen.has_lost_log(id)
+        || doubt(seen, id).is_some_and(|doubt| match doubt {
+            Doubt::Missing(other) => seen.group.sync_state_set.contains(&other) || may_have_shrunk(seen, id),
+            Doubt::LongerLog(_) => true,
+        })
+}
+
+fn doubt(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
+    let group = &*seen.group;
+    // A switchover compares the winner with the running master.
+    if !seen.has_restarted(id) || group.master.is_some_and(|master| seen.is_alive(master)) {
+        return None;
+    }
+    let own = seen.assured_log(id)?.max_offset;
+    let is_member = |other: i64| group.sync_state_set.contains(&other);
+    // An outsider matters if no other member can vouch for the log, or if there is no log at all.
+    let others =
+        group.replicas.keys().copied().filter(|other| {
+            *other != id && (is_member(*other) || group.sync_state_set.len() == 1 || own <= 0)
+        });
+    // Losing the master started the current epoch. A longer log of an earlier master may be an unacknowledged tail.
+    let last_epoch = group.notes.adopted_epoch.unwrap_or(group.master_epoch - 1);
+    let counts = |h: &&Heartbeat| {
+        h.max_offset > own && (is_member(h.id) || h.epoch >= last_epoch || may_have_shrunk(seen, id))
+    };
+    let longest =
+        others.clone().filter_map(|other| seen.returned(other)).filter(counts).max_by_key(|h| h.max_offset);
+    let longer = longest.map(|h| Doubt::LongerLog(h.id));
+    longer.or_else(|| others.clone().find(|other| seen.returned(*other).is_none()).map(Doubt::Missing))
+}
+
+/// Returns whether a member's log is empty, or may be shorter than the winner's was at the last election.
+fn may_have_shrunk(seen: &Observed<'_>, id: i64) -> bool {
+    let Some(own) = seen.assured_log(id).map(|heartbeat| heartbeat.max_offset) else { return false };
+    own <= 0
+        || seen.group.notes.elected.is_some()
+            && seen.table.election_offset(seen.broker).is_none_or(|offset| own < offset)
+}

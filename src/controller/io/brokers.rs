@@ -1,0 +1,119 @@
+//! The controller's questions to brokers. Each returns `None` if the broker refuses it or does not answer in time.
+
+use crate::remoting::protocol::body::each_entry;
+use crate::remoting::wire::RemotingCommand;
+use crate::remoting::wire::codes::result::SUCCESS;
+use crate::remoting::wire::json::Reader;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use raft::BoxedStream;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+use storage::command::Name;
+
+const GET_ALL_TOPIC_CONFIG: i32 = 21;
+const GET_BROKER_CONFIG: i32 = 26;
+const GET_BROKER_HA_STATUS: i32 = 907;
+const GET_BROKER_EPOCH_CACHE: i32 = 1007;
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How a node reaches brokers. The caller sets the time limits.
+pub trait Brokers: Send + Sync {
+    /// Returns the response to a request, or `None` if the connection fails.
+    fn call<'a>(
+        &'a self,
+        address: &'a str,
+        request: RemotingCommand,
+    ) -> BoxFuture<'a, Option<RemotingCommand>>;
+
+    /// Waits until a broker has closed its clients' connections and its ports. Returns `false` if that cannot be seen.
+    fn until_closed<'a>(&'a self, address: &'a str) -> BoxFuture<'a, bool>;
+
+    /// Opens a connection for probes, without TLS. It fails within 4 s once the broker's host cannot be reached.
+    fn connect(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<BoxedStream>>;
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(in crate::controller) struct BrokerSettings {
+    /// `allAckInSyncStateSet`.
+    pub(super) awaits_whole_set: bool,
+    /// How many replicas must be in sync for a send to succeed while this broker is the master.
+    pub(in crate::controller) needed_in_sync: usize,
+    /// `syncBrokerMetadataPeriod` plus `checkSyncStateSetPeriod`.
+    pub(in crate::controller) reaction: Duration,
+}
+
+pub(in crate::controller) async fn settings(brokers: &dyn Brokers, address: &str) -> Option<BrokerSettings> {
+    let body = ask(brokers, address, GET_BROKER_CONFIG).await?;
+    let text = String::from_utf8_lossy(&body);
+    let value =
+        |key: &str| text.lines().find_map(|line| Some(line.strip_prefix(key)?.strip_prefix('=')?.trim()));
+    let period = |key| Duration::from_millis(value(key).and_then(|text| text.parse().ok()).unwrap_or(0));
+    let count = |key| value(key)?.parse::<usize>().ok();
+    let awaits_whole_set = value("allAckInSyncStateSet")?.eq_ignore_ascii_case("true");
+    // `enableAutoInSyncReplicas` has no effect in controller mode.
+    let acknowledging = if awaits_whole_set { 1 } else { count("inSyncReplicas")? };
+    Some(BrokerSettings {
+        reaction: period("syncBrokerMetadataPeriod") + period("checkSyncStateSetPeriod"),
+        awaits_whole_set,
+        needed_in_sync: count("minInSyncReplicas")?.max(acknowledging),
+    })
+}
+
+/// Returns the size of a master's own copy of the SyncStateSet.
+pub(super) async fn set_size(brokers: &dyn Brokers, address: &str) -> Option<usize> {
+    let status: Value = serde_json::from_slice(&ask(brokers, address, GET_BROKER_HA_STATUS).await?).ok()?;
+    let slaves = status["inSyncSlaveNums"].as_u64().filter(|_| status["master"] == true)?;
+    usize::try_from(slaves).ok()?.checked_add(1)
+}
+
+pub(in crate::controller) async fn max_offset(brokers: &dyn Brokers, address: &str) -> Option<i64> {
+    serde_json::from_slice::<Value>(&ask(brokers, address, GET_BROKER_EPOCH_CACHE).await?).ok()?["maxOffset"]
+        .as_i64()
+}
+
+/// What clients see of a topic.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Topic {
+    read_queues: Option<i64>,
+    write_queues: Option<i64>,
+    permission: Option<i64>,
+}
+
+pub(super) async fn topics(brokers: &dyn Brokers, address: &str) -> Option<BTreeMap<Name, Topic>> {
+    let body = ask(brokers, address, GET_ALL_TOPIC_CONFIG).await?;
+    // The table can have many megabytes.
+    raft::background(move || parse_topics(&String::from_utf8_lossy(&body))).await.ok()?
+}
+
+fn parse_topics(text: &str) -> Option<BTreeMap<Name, Topic>> {
+    let mut table = None;
+    let parsed = each_entry(&mut Reader::new(text), |key, reader| {
+        if key != "topicConfigTable" {
+            return reader.skip();
+        }
+        let table = table.insert(BTreeMap::new());
+        each_entry(reader, |name, reader| {
+            let topic: &mut Topic = table.entry(name.into()).or_default();
+            each_entry(reader, |field, reader| {
+                match field {
+                    "readQueueNums" => topic.read_queues = reader.int()?,
+                    "writeQueueNums" => topic.write_queues = reader.int()?,
+                    "perm" => topic.permission = reader.int()?,
+                    _ => reader.skip()?,
+                }
+                Ok(())
+            })
+        })
+    });
+    parsed.ok().and(table)
+}
+
+async fn ask(brokers: &dyn Brokers, address: &str, code: i32) -> Option<Bytes> {
+    let call = brokers.call(address, RemotingCommand::request(code, 1));
+    let response = tokio::time::timeout(TIMEOUT, call).await.ok()??;
+    (response.code == SUCCESS).then_some(response.body)
+}

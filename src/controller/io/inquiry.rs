@@ -1,0 +1,82 @@
+//! What a node finds out from the brokers before it fences a master.
+
+use super::brokers::{self, BrokerSettings, Brokers};
+use super::topics::{self, Difference};
+use crate::controller::Controller;
+use crate::controller::decisions::observed::Observed;
+use std::ops::Range;
+use storage::command::Name;
+use storage::controller::ControlledGroup;
+
+/// The header versions before 5.1.4. Such a master shows its fence only when it is asked.
+const CONFIRMS_ONLY_IF_ASKED: Range<i32> = 1..441;
+
+/// The brokers' answers.
+#[derive(Debug, Default)]
+pub(super) struct Inquiry {
+    /// The replica whose topics were awaited.
+    pub(in crate::controller) winner: Option<i64>,
+    pub(super) topics: Option<Difference>,
+    /// The master's.
+    pub(in crate::controller) settings: Option<BrokerSettings>,
+    /// See [`Controller::baseline`].
+    pub(super) baseline: Option<i32>,
+}
+
+impl Inquiry {
+    /// Checks that a fence could end in an election. Otherwise it would only block sends.
+    pub(in crate::controller) fn check(&self, seen: &Observed<'_>) -> Result<(), String> {
+        let (broker, group) = (seen.broker, &*seen.group);
+        let version = group.master.and_then(|id| seen.sightings_of(id).find_map(|s| s.heartbeat.version));
+        let must_be_asked = version.is_some_and(|version| CONFIRMS_ONLY_IF_ASKED.contains(&version));
+        if !must_be_asked || self.baseline == Some(group.set_epoch) {
+            Ok(())
+        } else if self.settings.is_some() {
+            Err(format!("the master of {broker} has not shown the current SyncStateSet; try again"))
+        } else {
+            Err(format!(
+                "the master of {broker} cannot confirm a fence: it is older than 5.1.4, and does not answer this node. \
+                 Let the nodes reach the brokers, and whitelist them (globalWhiteRemoteAddresses in plain_acl.yml)"
+            ))
+        }
+    }
+
+    /// Returns why the switchover is not lossless.
+    pub(super) fn risk(&self, is_fenced: bool) -> Option<String> {
+        let to_topics = topics::risk(self.topics.as_ref()).filter(|_| is_fenced);
+        self.risk_to_messages(is_fenced).into_iter().chain(to_topics).reduce(|a, b| format!("{a}. Also, {b}"))
+    }
+
+    fn risk_to_messages(&self, is_fenced: bool) -> Option<String> {
+        let why = match self.settings {
+            _ if !is_fenced => "no master is fenced",
+            None => "the master did not tell whether it has allAckInSyncStateSet=true, which the fence needs",
+            Some(master) if master.awaits_whole_set => return None,
+            Some(_) => "the master lacks allAckInSyncStateSet=true, which the fence needs",
+        };
+        Some(format!("acknowledged messages can be lost: {why}"))
+    }
+}
+
+impl Controller {
+    pub(super) async fn inquire(
+        &self,
+        brokers: &dyn Brokers,
+        broker: &Name,
+        group: &ControlledGroup,
+        winner: i64,
+    ) -> Inquiry {
+        let topics = topics::await_copy(brokers, group, winner).await;
+        let settings = self.master_settings(brokers, broker).await;
+        Inquiry { winner: Some(winner), topics, settings, baseline: self.baseline(brokers, broker).await }
+    }
+
+    pub(super) async fn master_settings(
+        &self,
+        brokers: &dyn Brokers,
+        broker: &Name,
+    ) -> Option<BrokerSettings> {
+        let group = self.node.table().controlled_group(broker);
+        brokers::settings(brokers, group.master_address()?).await
+    }
+}

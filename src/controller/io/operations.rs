@@ -1,0 +1,125 @@
+//! The operator's commands: status, an immediate election, and import.
+
+use crate::controller::decisions::candidacy::{Objection, Target};
+use crate::controller::decisions::election::{self, Update};
+use crate::controller::decisions::observed::{NEXT_HEARTBEAT_WITHIN, Observed};
+use crate::controller::decisions::recovery::{self, ForeignGroup};
+use crate::controller::decisions::winner::{NoElection, Occasion};
+use crate::controller::reports::status::GroupStatus;
+use crate::controller::{Caller, Controller, Error, RETRY_DELAY};
+use std::time::Duration;
+use storage::command::Name;
+use storage::controller::GroupChange;
+use tokio::time::{Instant, sleep};
+
+impl Controller {
+    /// Returns the status of all groups, including unknown ones whose brokers this node refuses.
+    pub(crate) async fn status(&self, deadline: Instant) -> Result<Vec<GroupStatus>, Error> {
+        let table = self.fresh_table(deadline).await?;
+        let mut brokers = self.summary().refused;
+        brokers.extend(table.controlled_groups().map(|(broker, _)| broker.clone()));
+        brokers.sort_unstable();
+        brokers.dedup();
+        let survey = self.survey(&brokers, deadline).await?;
+        Ok(brokers
+            .iter()
+            .map(|broker| GroupStatus::of(&Observed::new(&table, broker, &survey), self.runtime.unix_ms()))
+            .collect())
+    }
+
+    /// Makes `id`, or the best other replica, the master. Returns `None` if it already is.
+    pub(crate) async fn elect(
+        &self,
+        broker: &Name,
+        id: Option<i64>,
+        force: bool,
+        caller: &Caller<'_>,
+    ) -> Result<Option<GroupChange>, Error> {
+        let target = if force { None } else { self.await_winner(broker, id, caller).await? };
+        let decide = |seen: &Observed<'_>| {
+            let result = if force {
+                recovery::force_election(seen, id, self.runtime.unix_ms())
+            } else {
+                election::hold(seen, Occasion::Designated { wanted: id, target })
+            };
+            match result {
+                Ok(update) => (Ok(Some(update.change.clone())), Some(update)),
+                Err(NoElection::MasterStays) => (Ok(None), None),
+                Err(why) => (Err(Error::Refused(explain(why, broker, id, force))), None),
+            }
+        };
+        self.transact(broker, true, caller, decide).await?
+    }
+
+    pub(in crate::controller) async fn await_winner(
+        &self,
+        broker: &Name,
+        wanted: Option<i64>,
+        caller: &Caller<'_>,
+    ) -> Result<Option<Target>, Error> {
+        self.await_catch_up(broker, NEXT_HEARTBEAT_WITHIN, caller, |seen, target| {
+            matches!(
+                election::hold(seen, Occasion::Designated { wanted, target }),
+                Err(NoElection::Unfit(_, Objection::Behind(_)))
+            )
+        })
+        .await
+    }
+
+    /// Gives a slave time to report the offset that the master has now, and returns that.
+    pub(in crate::controller) async fn await_catch_up(
+        &self,
+        broker: &Name,
+        limit: Duration,
+        caller: &Caller<'_>,
+        is_behind: impl Fn(&Observed<'_>, Option<Target>) -> bool,
+    ) -> Result<Option<Target>, Error> {
+        let until = Instant::now() + limit;
+        let table = self.fresh_table(caller.deadline).await?;
+        let mut target = None;
+        loop {
+            let survey = self.survey(std::slice::from_ref(broker), caller.deadline).await?;
+            let seen = Observed::new(&table, broker, &survey);
+            target = target.or_else(|| Target::of(&seen));
+            if !is_behind(&seen, target) || Instant::now() >= until {
+                return Ok(target);
+            }
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Copies a group from another controller. Returns `None` if this one already has it.
+    pub(crate) async fn import(
+        &self,
+        broker: &Name,
+        source: &ForeignGroup,
+        is_dry_run: bool,
+        caller: &Caller<'_>,
+    ) -> Result<Option<GroupChange>, Error> {
+        let decide = |seen: &Observed<'_>| match recovery::import(seen, source) {
+            Ok(update) => {
+                let change = update.as_ref().map(|Update { change, .. }| change.clone());
+                (Ok(change), update.filter(|_| !is_dry_run))
+            }
+            Err(why) => (Err(Error::Refused(why)), None),
+        };
+        self.transact(broker, true, caller, decide).await?
+    }
+}
+
+pub(in crate::controller) fn explain(why: NoElection, broker: &str, id: Option<i64>, force: bool) -> String {
+    let what = match (why, id, force) {
+        (NoElection::Unfit(id, why), ..) => return why.explain(broker, id),
+        (NoElection::UnknownGroup, ..) => format!("the controller has no group named {broker}"),
+        (NoElection::Outdated, ..) => {
+            format!("the brokers of {broker} may know of elections that the controller lacks")
+        }
+        (_, Some(id), true) => format!("replica {id} of {broker} is not running"),
+        (_, Some(id), false) => {
+            format!("replica {id} of {broker} is not a running member of the SyncStateSet")
+        }
+        (_, None, true) => format!("no other replica of {broker} is running"),
+        (_, None, false) => format!("no other member of the SyncStateSet of {broker} is running"),
+    };
+    format!("{what}; see `raft-namesrv controller status`")
+}

@@ -1,0 +1,4 @@
+//! What operators see: each group's `status`, and the `alerts`.
+
+pub(super) mod alerts;
+pub(super) mod status;

@@ -11,7 +11,7 @@ use hyper::{Method, StatusCode};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// A long `--timeout-ms` is meant for the given addresses.
+/// Limits each step of the discovery. A longer `--timeout-ms` applies only to the addresses that the user gave.
 const STEP_TIMEOUT_MAX: Duration = Duration::from_secs(5);
 
 /// Flags of the commands that discover members.

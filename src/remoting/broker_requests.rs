@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde_json::Value;
 use storage::command::DataVersion;
 
-/// The body of a registration. A nameserver takes one with a single topic for an update.
+/// The body of a registration. If it lists a single topic, a nameserver treats it as an update of that topic.
 #[derive(Debug)]
 pub struct TopicTable {
     body: Bytes,
@@ -70,7 +70,7 @@ impl BrokerHeader {
         self.identified(request::UNREGISTER_BROKER)
     }
 
-    /// Has no broker id, which would make it a heartbeat for the controller.
+    /// Creates a heartbeat for the nameserver. It leaves out the broker id, which marks those for the controller.
     pub fn heartbeat(&self) -> RemotingCommand {
         self.named(request::BROKER_HEARTBEAT).oneway()
     }

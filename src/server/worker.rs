@@ -30,7 +30,7 @@ const FREE_RESPONSE_BYTES: usize = 1 << 10;
 const LONG_WAIT: Duration = Duration::from_millis(2_500);
 /// The peer's close can cross a slow response in flight, and so may arrive up to this long after the response
 /// was sent.
-const CROSSING: Duration = Duration::from_millis(500);
+const CLOSE_LAG_MAX: Duration = Duration::from_millis(500);
 
 /// How long the peer had been waiting for a response when its connection ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -175,7 +175,7 @@ impl Scheduler {
         let mut pending =
             self.ordered.iter().chain(&self.concurrent).filter_map(|request| request.context.as_ref());
         let is_long = pending.any(RequestContext::has_waited_long)
-            || self.slow_response.is_some_and(|at| at.elapsed() < CROSSING);
+            || self.slow_response.is_some_and(|at| at.elapsed() < CLOSE_LAG_MAX);
         if is_long { PeerWait::Long } else { PeerWait::Short }
     }
 

@@ -215,7 +215,7 @@ pub enum Event {
     },
     /// Something that the nodes have established on their own. It also carries every event that is added later.
     Cluster(Box<ClusterEvent>),
-    /// Stands in the history for the events of one registration. Apply never emits it.
+    /// A summary that the history stores instead of the events of one registration. Apply never emits it.
     Registration(Box<RegistrationSummary>),
 }
 

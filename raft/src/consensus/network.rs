@@ -147,11 +147,11 @@ impl PeerClient {
                 let answered = self.control(request, option.hard_ttl(), RPCTypes::AppendEntries).await?;
                 let round_trip = sent.elapsed();
                 self.peer.round_trips.record(round_trip);
-                self.peer.pace.note_heartbeat(round_trip);
+                self.peer.latency.note_heartbeat(round_trip);
                 answered
             }
             channel => {
-                self.long(channel, request).await.inspect_err(|_| self.peer.pace.note_lost_append())?
+                self.long(channel, request).await.inspect_err(|_| self.peer.latency.note_lost_append())?
             }
         };
         match reply {
@@ -159,7 +159,7 @@ impl PeerClient {
                 // Entries are durable once acknowledged. A heartbeat reply makes no such promise.
                 if let (Appended::Success, Some(last)) = (&appended, last) {
                     self.local.incarnations.note_acknowledged(self.peer.id, process, leader, last);
-                    self.peer.pace.note_append(sent, lease);
+                    self.peer.latency.note_append(sent, lease);
                 }
                 conversions::append_result(appended, previous, last)
                     .ok_or_else(|| unreachable("a conflict at the start of the log".into()))

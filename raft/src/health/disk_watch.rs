@@ -237,7 +237,7 @@ impl DiskWatch {
         let matched = matched(&self.raft);
         self.local.members.load().effective.is_majority(|id| {
             matched.iter().any(|(of, last)| *of == id && *last > own)
-                && !self.peers.peer(id).pace.appends_slowly()
+                && !self.peers.peer(id).latency.appends_slowly()
         })
     }
 

@@ -128,7 +128,7 @@ impl LeaderWatch {
         let mut own = reports::own(&self.local);
         // Entries can be larger than a probe, and older builds get no probes.
         if self.local.alerts.is_raised(&AlertKey::CommitsStalled) {
-            let loses_appends = |id: &NodeId| self.peers.peer(*id).pace.loses_appends(STALLED_AFTER);
+            let loses_appends = |id: &NodeId| self.peers.peer(*id).latency.loses_appends(STALLED_AFTER);
             own.failing_links.extend(reports.keys().copied().filter(loses_appends));
             // No write succeeds now, so an older build cannot do worse.
             for report in reports.values_mut() {

@@ -154,7 +154,8 @@ impl LinkWatch {
         match call.await {
             Ok(Reply::Probed { unix_ms, .. }) => {
                 // The time may include a pause of either process.
-                peer.pace.note_round_trip(sent.elapsed().min(Duration::from_millis(timing.election_max_ms)));
+                peer.latency
+                    .note_round_trip(sent.elapsed().min(Duration::from_millis(timing.election_max_ms)));
                 let offset = unix_ms.checked_signed_diff(self.local.runtime.own_unix_ms());
                 Ok(offset.filter(|_| sent.elapsed() < CLOCK_ROUND_TRIP_MAX))
             }

@@ -84,13 +84,13 @@ pub(crate) struct MemberChanges {
     pub(crate) proposer: Arc<Proposer>,
     pub(crate) read_barrier: Arc<ReadBarrier>,
     /// Serializes changes, so that a retry never sees the first attempt half done.
-    pub(crate) turn: tokio::sync::Mutex<()>,
+    pub(crate) change_lock: tokio::sync::Mutex<()>,
 }
 
 impl MemberChanges {
     /// Blocks membership changes on this node while the guard is held.
-    pub(super) async fn turn(&self) -> MutexGuard<'_, ()> {
-        self.turn.lock().await
+    pub(super) async fn block_changes(&self) -> MutexGuard<'_, ()> {
+        self.change_lock.lock().await
     }
 
     /// Changes the membership through the leader and waits until the change is visible locally. The work
@@ -218,7 +218,7 @@ impl MemberChanges {
         if !self.monitor.leadership().leading {
             return not_leader();
         }
-        let Ok(_turn) = timeout_at(deadline, self.turn.lock()).await else {
+        let Ok(_exclusive) = timeout_at(deadline, self.change_lock.lock()).await else {
             return ProposalOutcome::refused("another membership change is still in progress");
         };
         if !self.monitor.leadership().leading {

@@ -82,7 +82,7 @@ impl Succession {
     }
 
     /// Answers [`Request::IsLeaderGone`], with evidence that is newer than the question.
-    pub(crate) async fn testify(&self, leader: Vote) -> Reply {
+    pub(crate) async fn answer_is_leader_gone(&self, leader: Vote) -> Reply {
         let is_disconnected = || self.disconnected_leader() == Some(leader);
         if !(is_disconnected() && self.connector.is_port_closed(leader.node).await && is_disconnected()) {
             return Reply::LeaderMayLive;
@@ -130,7 +130,7 @@ impl Succession {
 
     /// Returns whether the leader is gone, and this node has the best log among the witnesses.
     async fn is_successor(&self, leader: Vote) -> bool {
-        let Reply::LeaderGone { last } = self.testify(leader).await else { return false };
+        let Reply::LeaderGone { last } = self.answer_is_leader_gone(leader).await else { return false };
         let (me, members) = (self.local.id(), self.local.members.snapshot());
         let deadline = Instant::now() + Duration::from_millis(self.local.options.timing.election_min_ms);
         let others = members.effective.voters.iter().copied().filter(|id| ![me, leader.node].contains(id));

@@ -43,7 +43,7 @@ impl VersionRaise {
             sleep(POLL_INTERVAL).await;
             if self.due().is_some() {
                 // Keep older nodes from joining until the entry is applied. After that, they are refused.
-                let _turn = self.changes.turn().await;
+                let _blocked = self.changes.block_changes().await;
                 if let Some((term, to)) = self.due() {
                     self.raise(term, to).await;
                 }

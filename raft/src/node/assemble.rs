@@ -142,7 +142,7 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
         applied: applied.clone(),
         proposer: proposer.clone(),
         read_barrier: read_barrier.clone(),
-        turn: tokio::sync::Mutex::default(),
+        change_lock: tokio::sync::Mutex::default(),
     });
     let bootstrap = Arc::new(Bootstrap::new(
         local.clone(),

@@ -65,7 +65,7 @@ impl Observer {
         let mut tick = Instant::now() + RunningClock::TICK;
         loop {
             let seen = without_contact(&server.borrow_watched());
-            let is_taking_office = self.observe_raft(&seen);
+            let awaits_first_entry = self.observe_raft(&seen);
             self.step(tracker, read_index.take());
             if let Some(epoch) = tracker.wants_read_index().filter(|_| request.is_terminated()) {
                 request.set(self.request_read_index(epoch).fuse());
@@ -79,7 +79,7 @@ impl Observer {
                 changed = server.wait_until(|now| without_contact(now) != seen) => if changed.is_err() { return },
                 response = &mut request, if !request.is_terminated() => read_index = response,
                 _ = contact.changed() => {}
-                _ = applied.changed(), if is_taking_office || tracker.is_catching_up() => {}
+                _ = applied.changed(), if awaits_first_entry || tracker.is_catching_up() => {}
             }
         }
     }
@@ -196,7 +196,8 @@ impl Observer {
     }
 }
 
-/// The time of contact changes with every append, and the rest rarely.
+/// Removes the time of the last contact with the leader, which changes with every append and so would hide whether
+/// anything else has changed.
 fn without_contact(server: &RaftServerMetrics<Types>) -> RaftServerMetrics<Types> {
     RaftServerMetrics { last_leader_contact: None, ..server.clone() }
 }

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until};
 /// A connection that receives nothing for this long is considered dead.
 const STALL: Duration = Duration::from_secs(5);
 /// The connect timeout for calls without a deadline.
-const CONNECTED_MAX: Duration = Duration::from_secs(4);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 /// The minimum interval between connection attempts.
 const CONNECT_PAUSE: Duration = Duration::from_millis(30);
 
@@ -36,7 +36,8 @@ pub(crate) struct PeerChannel {
     /// The target's data directory, if the membership records it.
     directory: Arc<Mutex<Option<u128>>>,
     current: Mutex<Option<(watch::Receiver<Attempt>, Instant)>>,
-    turn: tokio::sync::Mutex<()>,
+    /// Makes calls send in the order in which they began.
+    send_order: tokio::sync::Mutex<()>,
 }
 
 impl PeerChannel {
@@ -47,7 +48,14 @@ impl PeerChannel {
         dialer: Arc<Dialer>,
         directory: Arc<Mutex<Option<u128>>>,
     ) -> Self {
-        Self { target, kind, dialer, directory, current: Mutex::new(None), turn: tokio::sync::Mutex::new(()) }
+        Self {
+            target,
+            kind,
+            dialer,
+            directory,
+            current: Mutex::new(None),
+            send_order: tokio::sync::Mutex::new(()),
+        }
     }
 
     pub(crate) fn is_open(&self) -> bool {
@@ -89,22 +97,22 @@ impl PeerChannel {
     pub(crate) async fn call(&self, request: &Request, limit: Limit) -> Result<ProcessReply, CallError> {
         let connect_by = match limit {
             Limit::Deadline(deadline) => deadline,
-            Limit::Progress(_) => Instant::now() + CONNECTED_MAX,
+            Limit::Progress(_) => Instant::now() + CONNECT_TIMEOUT,
         };
         // Hold the lock until the request is sent, so that messages go out in call order.
-        let turn = self.turn.lock();
+        let queued = self.send_order.lock();
         let connected = async {
-            let turn = turn.await;
-            (self.connection().await, turn)
+            let first_in_line = queued.await;
+            (self.connection().await, first_in_line)
         };
-        let (connection, turn) = tokio::select! {
+        let (connection, first_in_line) = tokio::select! {
             biased;
             connected = connected => connected,
             () = sleep_until(connect_by) => return Err(CallError::NotSent("timed out while connecting".into())),
         };
         let connection = connection.map_err(CallError::NotSent)?;
         let pending = connection.send(request, limit).await?;
-        drop(turn);
+        drop(first_in_line);
         let reply = pending.reply(self.stall()).await?;
         Ok(ProcessReply { reply, process: connection.process })
     }

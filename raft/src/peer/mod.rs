@@ -18,7 +18,7 @@
 //! - [`connection`]: an open outbound connection.
 //! - [`dialer`]: tries each address of a node.
 //! - [`channel`]: a reconnecting channel to one peer.
-//! - [`pace`]: a peer's network and disk latency.
+//! - [`latency`]: a peer's network and disk latency.
 //! - [`peers`]: all peers, by ID.
 //! - [`callers`]: the handshake on inbound connections.
 //! - [`slots`]: limits on inbound connections.
@@ -33,9 +33,9 @@ pub(crate) mod dialer;
 pub(crate) mod frame;
 pub(crate) mod handshake;
 pub(crate) mod incarnation;
+pub(crate) mod latency;
 pub(crate) mod message;
 pub(crate) mod node_info;
-pub(crate) mod pace;
 pub(crate) mod peers;
 pub(crate) mod server;
 pub(crate) mod slots;

@@ -4,9 +4,9 @@ use super::channel::{PeerChannel, ProcessReply};
 use super::connection::{CallError, Connection, Limit};
 use super::dialer::Dialer;
 use super::handshake::ChannelKind;
+use super::latency::Latency;
 use super::message::{Reply, Request};
 use super::node_info::NodeInfo;
-use super::pace::Pace;
 use crate::api::NodeId;
 use crate::local::VoteLatency;
 use crate::util::Histogram;
@@ -24,7 +24,7 @@ pub(crate) struct Peer {
     pub(crate) id: NodeId,
     /// Heartbeat round-trip times.
     pub(crate) round_trips: Arc<Histogram>,
-    pub(crate) pace: Pace,
+    pub(crate) latency: Latency,
     /// How long the peer took to answer this node's last vote request.
     pub(crate) vote_latency: VoteLatency,
     /// Read-locked by each vote request in flight.
@@ -133,7 +133,7 @@ impl Peers {
         Peer {
             id,
             round_trips: Arc::default(),
-            pace: Pace::default(),
+            latency: Latency::default(),
             vote_latency: VoteLatency::default(),
             voting: tokio::sync::RwLock::default(),
             directory,
@@ -185,7 +185,7 @@ impl Peers {
         let peers = self.peers.lock();
         members
             .effective
-            .is_majority(|id| id == local.id() || peers.get(&id).is_some_and(|peer| peer.pace.is_near()))
+            .is_majority(|id| id == local.id() || peers.get(&id).is_some_and(|peer| peer.latency.is_near()))
     }
 
     /// The highest cluster version that a peer supports, if it responds to heartbeats.
@@ -196,7 +196,7 @@ impl Peers {
 
     /// The last round trip to a peer, or zero.
     pub(crate) fn round_trip(&self, id: NodeId) -> Duration {
-        self.peers.lock().get(&id).map_or(Duration::ZERO, |peer| peer.pace.round_trip())
+        self.peers.lock().get(&id).map_or(Duration::ZERO, |peer| peer.latency.round_trip())
     }
 
     /// Heartbeat round-trip times per peer.

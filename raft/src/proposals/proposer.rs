@@ -143,8 +143,8 @@ impl Proposer {
         outcome
     }
 
-    /// Sends a command along the leader's write path, and returns once the batcher has turned it down. It is for a
-    /// term that never comes, so it adds no entry.
+    /// Sends a command along the leader's write path, and returns once the batcher has turned it down. The command
+    /// names a term that no leader can have, so it never enters the log.
     pub(crate) async fn probe(&self) {
         let change = Change::RaiseClusterVersion(Default::default());
         let command = Command { origin: Origin::default(), change };

@@ -44,11 +44,11 @@ impl Witness {
     pub(super) async fn confirms(&self) -> bool {
         let voters = answering(&self.raft, self.monitor.election_timeout_max()).into_iter();
         let voters = voters.filter(|id| *id != self.local.id() && self.term_with(*id).is_some());
-        let Some(peer) = voters.map(|id| self.peers.peer(id)).min_by_key(|peer| peer.pace.round_trip())
+        let Some(peer) = voters.map(|id| self.peers.peer(id)).min_by_key(|peer| peer.latency.round_trip())
         else {
             return false;
         };
-        let limit = Limit::Deadline(Instant::now() + peer.pace.round_trip() + REPLY_TIMEOUT);
+        let limit = Limit::Deadline(Instant::now() + peer.latency.round_trip() + REPLY_TIMEOUT);
         let reply = peer.call(ChannelKind::Control, &Request::Term, limit).await;
         matches!(reply, Ok(Reply::Term(term)) if self.term_with(peer.id) == Some(term))
     }

@@ -46,7 +46,7 @@ impl RaftRpc {
                 }
             }
             Request::HasLostFiles => Reply::HasLostFiles(self.local.disk.has_lost_files()),
-            Request::IsLeaderGone(leader) => self.succession.testify(leader).await,
+            Request::IsLeaderGone(leader) => self.succession.answer_is_leader_gone(leader).await,
             Request::Health => Reply::Health(reports::own(&self.local)),
             Request::Term => Reply::Term(self.local.stored_term()),
             _ => wrong_channel(),
@@ -91,7 +91,7 @@ impl RaftRpc {
             return Reply::Unavailable("files were deleted or changed in the data directory".into());
         }
         if let Some((id, needed)) = append.first_beyond(self.local.options.known_version) {
-            return self.not_known(id, needed);
+            return self.reject_newer_entry(id, needed);
         }
         let term = append.vote.term;
         let request = match conversions::raft_append(append) {
@@ -103,7 +103,7 @@ impl RaftRpc {
 
     /// Rejects an entry that requires an unsupported cluster version. The node keeps its state, and resumes
     /// after an upgrade.
-    fn not_known(&self, id: LogId, needed: ClusterVersion) -> Reply {
+    fn reject_newer_entry(&self, id: LogId, needed: ClusterVersion) -> Reply {
         let reason = not_known(id, needed, self.local.options.known_version);
         let me = self.local.id();
         let text = format!("this node ({me}) has stopped following the leader: {reason}");

@@ -48,7 +48,7 @@ fn whole_group_restarts_in_any_order_and_the_longest_log_wins() {
     }
 }
 
-/// A connection outlives its host by 10 s, and a hung process for good.
+/// A connection stays open for 10 s after its host has died, and indefinitely if the process only hangs.
 #[test]
 fn silent_member_has_not_returned_although_its_connection_is_open() {
     for (restarted, third) in [(&[1][..], heard(3, 8_000)), (&[1], closed(3)), (&[1, 3], back(3, 100))] {

@@ -175,7 +175,7 @@ impl Client {
     }
 
     async fn write(&self, command: RemotingCommand) -> Result<u64, Error> {
-        // A read can be repeated, so it is the one that finds a dead connection or a dead leader.
+        // A failed write cannot be retried safely, so a read first checks that the connection and the leader are alive.
         let check = kv_command(request::GET_KV_CONFIG, "-", "-").with("__READ_MODE", "linearizable");
         let reply = self.nodes.call(Some(&check), &command.with("__READ_MODE", "local")).await?;
         Ok(self.revision_of(&reply))

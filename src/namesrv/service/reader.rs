@@ -204,8 +204,8 @@ impl Reader {
     /// Builds a large reply. Waits until the connection's previous large reply has been sent, and charges the
     /// budget before encoding.
     async fn read_large(self: Arc<Self>, read: DelayedRead) -> Reply {
-        let turn = timeout_at(read.deadline, Arc::clone(&read.session.large_reply).acquire_owned()).await;
-        let Ok(Ok(turn)) = turn else {
+        let permit = timeout_at(read.deadline, Arc::clone(&read.session.large_reply).acquire_owned()).await;
+        let Ok(Ok(permit)) = permit else {
             self.budgets.replies.refuse();
             return Reply::busy();
         };
@@ -233,7 +233,7 @@ impl Reader {
         let mut reply = answer.await.unwrap_or_else(|aborted| aborted);
         if has_own_charge(&reply.body) {
             charge.shrink_to(reply.body.len());
-            reply.body = budget::hold(reply.body, (charge, turn));
+            reply.body = budget::hold(reply.body, (charge, permit));
         }
         reply
     }

@@ -139,7 +139,8 @@ impl<'a> Session<'a> {
         old: Option<Connection>,
         dice: &mut Dice,
     ) -> Self {
-        // A new connection is no reason to register, so changes made without one are lost.
+        // Without `forceRegister`, a broker does not register just because it has reconnected. So this node misses the
+        // changes that were made while there was no connection.
         let registered =
             (!state.settings.forces && connection.number > 0).then(|| *state.version.lock().unwrap());
         Self {
@@ -305,7 +306,7 @@ impl<'a> Session<'a> {
             return;
         }
         if matches!(sent.kind, RequestKind::SingleTopic(_)) {
-            // It names no broker, so it is no heartbeat.
+            // This request has no broker address, so the node does not count it as a heartbeat.
             return observed.occurred("single-topic registration");
         }
         // A node without room for the session also answers a query, with "changed" and no data version.

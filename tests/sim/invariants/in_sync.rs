@@ -17,7 +17,7 @@ pub(crate) struct Message {
     pub(crate) content: u64,
     /// The epoch of the master that accepted it.
     pub(crate) epoch: i32,
-    /// Why it may be lost. That ends once all replicas have it.
+    /// The known limitation that would excuse its loss. Cleared once all replicas have the message.
     pub(crate) risk: Option<Loss>,
 }
 
@@ -29,9 +29,9 @@ impl Message {
 
 #[derive(Default)]
 pub(crate) struct InSync {
-    /// Without those that were lost.
+    /// The acknowledged messages of each group, except those whose loss has been excused.
     acknowledged: BTreeMap<Name, Vec<Message>>,
-    /// The epoch of each group's last election that an operator forced, and was told is unclean.
+    /// By group: the epoch of the last election that an operator forced despite a warning that it is unclean.
     forced: BTreeMap<Name, i32>,
     /// By group: the winner of the fence that is up.
     fences: BTreeMap<Name, i64>,
@@ -139,7 +139,8 @@ impl InSync {
     }
 }
 
-/// Returns why no member of the set has a message, unless the controller could have known.
+/// Returns the excuse for a message that no member of the set has. There is none if the controller could have
+/// prevented the loss.
 fn unpreventable(message: &Message, members: &[&State], is_forced: bool) -> Option<Loss> {
     if members.iter().any(|state| message.is_on(state)) {
         return None;

@@ -142,7 +142,7 @@ impl MemberChanges {
     /// Returns an unfinished replacement whose new node is responsive, if this node is the leader and no
     /// other change is running.
     fn unfinished_replacement(&self) -> Option<WireMemberChange> {
-        self.monitor.lease().and(self.turn.try_lock().ok().map(drop))?;
+        self.monitor.lease().and(self.change_lock.try_lock().ok().map(drop))?;
         let members = self.local.members.load();
         self.applied.table().retired_nodes().find_map(|RetireNode { node: old, successor }| {
             let id = successor.filter(|_| old != self.local.id() && members.contact(old).is_some())?;

@@ -52,7 +52,8 @@ pub(super) fn decide(comparison: Comparison, situation: Situation<'_>) -> Step {
     let Situation { sender, key, sent, table, at_leader, was_settled, has_invalidated, unlisted, has_time } =
         situation;
     let Comparison { check, version, findings, .. } = comparison;
-    // Of two tables under one version the first counts, as in Java, until the broker repeats the second.
+    // A broker can send two different topic tables under one data version. As in Java, the second is ignored. It is
+    // accepted only when the broker sends it again.
     let is_second_table = was_settled && (!findings.is_increment || Bug::SecondTableIsIgnored.is_on());
     if !(has_invalidated || is_second_table)
         && findings.mismatch.is_some_and(|mismatch| mismatch.is_repairable(sender, table, key, sent))

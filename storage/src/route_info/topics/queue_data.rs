@@ -75,7 +75,8 @@ impl QueueDataPool {
         ids.binary_search_by(|id| self.get(*id).map(|(name, _)| name.as_str()).cmp(&Some(broker)))
     }
 
-    /// Returns [`Self::search`] for one broker, prepared for this many calls. For many, it compares each name only once.
+    /// Returns a function like [`Self::search`] for one broker. If it will be called often, as `calls` says, all names are
+    /// compared with the broker's in advance.
     pub(in crate::route_info) fn searcher(
         &self,
         broker: &str,

@@ -65,7 +65,8 @@ impl SortedNames {
         })
     }
 
-    /// Like [`Self::search`], for a name that sorts after the first `from` names, usually not far.
+    /// Like [`Self::search`], but scans forward from index `from`. The name must sort after all names before that index,
+    /// and should be close to it.
     pub(super) fn search_from(&self, from: usize, name: &str) -> Result<usize, usize> {
         self.search_by(name, |wanted| {
             let (strides, _) = self.keys[from..].as_chunks::<STRIDE>();
@@ -74,7 +75,7 @@ impl SortedNames {
         })
     }
 
-    /// `first_candidate` returns the index of the first name that may not sort before a key.
+    /// Searches for `name`. Given its key, `first_candidate` returns the index of the first key that is not smaller.
     fn search_by(&self, name: &str, first_candidate: impl FnOnce(u64) -> usize) -> Result<usize, usize> {
         let Some(rest) = name.as_bytes().strip_prefix(&*self.prefix) else {
             return Err(if *name.as_bytes() < *self.prefix { 0 } else { self.names.len() });

@@ -78,7 +78,8 @@ struct PendingRegistration {
     tally: Option<Arc<Tally>>,
     /// The connection was settled when the registration arrived.
     was_settled: bool,
-    /// The registration brings back a deleted topic. It may be an old table under a new version, so it settles nothing.
+    /// The registration brings back a deleted topic. Its topics may be outdated despite a new version, so it does not
+    /// count as the broker's confirmation of the table.
     has_restored_topic: bool,
     conclusion: Conclusion,
     /// A proposal has changed the table.
@@ -87,7 +88,7 @@ struct PendingRegistration {
     unknown: Option<RequestError>,
 }
 
-/// What the last comparison leaves to the connection, if the registration is accepted.
+/// Results of the last comparison with the table. The connection records them if the registration is accepted.
 #[derive(Default)]
 struct Conclusion {
     findings: Findings,

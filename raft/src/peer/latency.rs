@@ -14,7 +14,7 @@ const NEAR_FOR: Duration = Duration::from_secs(60);
 
 /// Tracks whether a peer is nearby, and whether its disk is slow.
 #[derive(Default)]
-pub(crate) struct Pace(Mutex<LastEvents>);
+pub(crate) struct Latency(Mutex<LastEvents>);
 
 /// When each event last occurred, and the last round trip.
 #[derive(Default)]
@@ -26,7 +26,7 @@ struct LastEvents {
     round_trip: Duration,
 }
 
-impl Pace {
+impl Latency {
     /// Records an acknowledged append. Time spent queued behind earlier appends does not count.
     pub(crate) fn note_append(&self, sent: Instant, election_timeout: Duration) {
         let now = Instant::now();
@@ -87,27 +87,27 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn append_latency_excludes_time_behind_earlier_appends() {
-        let (pace, sent, timeout) = (Pace::default(), Instant::now(), Duration::from_millis(500));
+        let (latency, sent, timeout) = (Latency::default(), Instant::now(), Duration::from_millis(500));
         for _ in 0..4 {
             advance(timeout).await;
-            pace.note_append(sent, timeout);
+            latency.note_append(sent, timeout);
         }
-        assert!(!pace.appends_slowly());
+        assert!(!latency.appends_slowly());
         advance(2 * timeout).await;
-        pace.note_append(sent, timeout);
-        assert!(pace.appends_slowly());
+        latency.note_append(sent, timeout);
+        assert!(latency.appends_slowly());
         advance(SLOW_FOR).await;
-        assert!(!pace.appends_slowly());
+        assert!(!latency.appends_slowly());
     }
 
     #[tokio::test(start_paused = true)]
     async fn peer_is_near_until_all_replies_are_slow_for_a_while() {
-        let pace = Pace::default();
+        let latency = Latency::default();
         let mut near = Vec::new();
         for round_trip in [4, 1, 4, 4].map(|times| times * NEAR_ROUND_TRIP) {
             advance(NEAR_FOR / 2).await;
-            pace.note_heartbeat(round_trip);
-            near.push(pace.is_near());
+            latency.note_heartbeat(round_trip);
+            near.push(latency.is_near());
         }
         assert_eq!(near, [false, true, true, false]);
     }

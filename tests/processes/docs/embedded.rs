@@ -63,6 +63,7 @@ fn old_names_and_aliases_find_their_pages() {
         ("damaged-log", "docs/runbooks/data-directory.md"),
         ("docs/runbooks/damaged-snapshot.md", "docs/runbooks/data-directory.md"),
         ("missing-route", "docs/troubleshoot.md"),
+        ("fast-failover", "docs/controller.md"),
         ("identity", "docs/design/consensus.md"),
         ("memory", "docs/design/serving.md"),
         ("restart-brokers", "docs/operate.md"),

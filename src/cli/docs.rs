@@ -24,6 +24,7 @@ const PAGES: &[Page] = pages![
     "chaos.md",
     "cli.md",
     "compatibility.md",
+    "configuration.md",
     "controller.md",
     "deployment.md",
     "design/README.md",

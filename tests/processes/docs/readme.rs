@@ -103,6 +103,7 @@ fn deployment_starts_a_cluster_and_takes_a_backup() {
     let mut page = Transcript::of("docs/deployment.md", dir.path());
     page.export("RAFT_NAMESRV_HTTP_TRUST_LOOPBACK=false");
     page.replace("/var/lib/raft-namesrv", "data-1");
+    page.replace("/var/backups/raft-namesrv", "backups");
     for (name, host) in ["a", "b", "c"].iter().zip(&hosts) {
         page.replace(&format!("{name}.example:9876"), &host.client);
         page.replace(&format!("{name}.example:9976"), &host.peer);
@@ -117,4 +118,6 @@ fn deployment_starts_a_cluster_and_takes_a_backup() {
     page.run("(umask 077; raft-namesrv token", "");
     page.run("raft-namesrv backup", "");
     until_prints(0, &format!("backup show {}/first.backup", dir.path().display()), "revision");
+    page.run("sudo install", "");
+    page.run("raft-namesrv backup --dir", "");
 }

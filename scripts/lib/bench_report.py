@@ -299,7 +299,7 @@ machine, in five windows of 10 s. The brokers were simulated, and answered every
 
 `scripts/failover-test.sh --timings 5`, and the same with `--java` for three Java nameservers and three DLedger controllers. The master of three
 5.5.0 brokers is killed, is killed together with the controller's leader, hangs, or is switched over. The five rounds of each fault are spread evenly over
-a default client's 30 s between route polls. The other clients [poll each second or use a fixed address](../fast-failover.md). Clients are Java 5.5.0
+a default client's 30 s between route polls. The other clients [poll each second or use a fixed address](../controller.md#fast-failover). Clients are Java 5.5.0
 unless the row names another.
 
 The brokers have `allAckInSyncStateSet=true`, `minInSyncReplicas=2`, `haSendHeartbeatInterval=1000`, `registerNameServerPeriod=10000` and a timeout of 10 s.
@@ -336,7 +336,7 @@ Seconds until a consumer has a new message from each of four queues:
   which has no [fence](../controller.md#planned-switchover).
 - Java 4.9.7 does not fail pending requests when their connection closes, so a send waits for its timeout of 3 s, and a pull for 30 s. Go shows similar delays.
 - In two of our switchovers, half of one consumer's queues stalled for almost 110 s. The winner had
-  [just woken from a hang](../fast-failover.md#after-a-broker-has-hung). Every acknowledged message arrived.
+  [just woken from a hang](../controller.md#after-a-broker-has-hung). Every acknowledged message arrived.
 
 ## Starting a test cluster
 

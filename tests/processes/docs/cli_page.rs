@@ -98,7 +98,8 @@ fn parse_rows(lines: &str) -> Vec<Row> {
 fn table(title: &str, rows: &[Row]) -> String {
     let mut table = format!("\n| {title} | Description |\n| --- | --- |\n");
     for (name, text) in rows {
-        table += &format!("| `{name}` | {} |\n", text.replace('|', "\\|").replace("=]", "]"));
+        let [name, text] = [name, text].map(|cell| cell.replace('|', "\\|"));
+        table += &format!("| `{name}` | {} |\n", text.replace("=]", "]"));
     }
     if rows.is_empty() { String::new() } else { table }
 }

@@ -156,11 +156,9 @@ fn tally_needs_reconnect() {
 #[test]
 #[ignore = "runs many seeds; CI runs it"]
 fn fence_ends_early() {
-    assert_caught_by(
-        Bug::FenceEndsEarly,
-        (0..SEEDS_MAX).filter(|seed| has_controller(*seed)),
-        "lacks the acknowledged",
-    );
+    // Few switchovers have a send in flight at the wrong moment, so the limit counts only seeds with the controller.
+    let seeds = (0..).filter(|seed| has_controller(*seed)).take(usize::try_from(SEEDS_MAX).unwrap());
+    assert_caught_by(Bug::FenceEndsEarly, seeds, "lacks the acknowledged");
 }
 
 #[test]

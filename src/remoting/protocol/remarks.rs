@@ -35,10 +35,9 @@ pub fn not_supported(code: i32) -> String {
 /// GET_ROUTEINFO_BY_TOPIC: the topic has no route. A missing topic name prints as `null`.
 #[must_use]
 pub fn no_route(topic: Option<&str>) -> String {
-    format!(
-        "No topic route info in name server for the topic: {}\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.",
-        or_null(topic)
-    )
+    // Misses are frequent, and `format!` would grow its buffer.
+    let advice = "\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.";
+    ["No topic route info in name server for the topic: ", or_null(topic), advice].concat()
 }
 
 /// GET_KV_CONFIG: the key does not exist.

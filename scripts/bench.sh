@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures one and three nodes next to Java's nameserver, etcd and a bare server, and writes a page of tables and a plot.
 #   scripts/bench.sh [--seconds N] [--runs N] [--out DIR] [--release VERSION] [--before BINARY] [PART...]
-#   scripts/bench.sh --report [--out DIR]        rewrites the page from DIR/results.json, without measuring
+#   scripts/bench.sh --report [--out DIR]        rewrites the page's tables from DIR/results.json, without measuring
 # Parts (default: all):
 #   fleet          300 brokers and 100,000 topics, each on its own 30 brokers: registration, lookups, memory, events
 #   tenfold        one node with ten times that fleet
@@ -13,14 +13,14 @@
 #   events         with large tables: a topic list, a restart, snapshots
 #   commits        durable writes at three nodes, and one sync of the same disk (benches/commits.rs)
 #   views          lookups under an address view and in zone mode, next to plain ones
-#   outage         how long writes stop when the leader is killed, next to etcd; a master that dies with the leader
+#   outage         how long writes stop when the leader is killed or silent, next to etcd; a master that dies with the leader
 #   idle           memory, CPU and disk of an empty cluster, next to etcd
 # Options:
 #   --seconds  duration of each measurement (8)
 #   --runs     repetitions of each part (5); the page shows median, minimum and maximum
 #   --out      directory for README.md, plot.svg and results.json (docs/benchmarks), rewritten after each part;
 #              results of other parts are kept, with the date and processor of their run
-#   --release  RocketMQ version (5.5.0)
+#   --release  RocketMQ version (5.5.1)
 #   --before   another build to measure; the comparison is printed and not saved
 # BIN names the server's binary (default: the release build). BARE_BIN and COMMITS_BIN name builds of
 # benches/bare.rs and benches/commits.rs (default: `cargo bench` builds them).
@@ -28,7 +28,7 @@
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 
-seconds=8 runs=5 out=$repository/docs/benchmarks release=5.5.0 before='' report_only='' parts=()
+seconds=8 runs=5 out=$repository/docs/benchmarks release=5.5.1 before='' report_only='' parts=()
 while [ $# -gt 0 ]; do
   case "$1" in
     -h | --help) usage; exit 0 ;;
@@ -52,6 +52,7 @@ fi
 [[ $runs =~ ^[1-9][0-9]*$ ]] || die "--runs $runs is not a positive integer"
 [[ $seconds =~ ^[1-9][0-9]*$ ]] || die "--seconds $seconds is not a positive integer"
 warmup_seconds=$((2 * seconds))
+java_heap_gib=4
 [ ${#parts[@]} -gt 0 ] || parts=(fleet tenfold clients controller lookups registrations large events commits views outage idle)
 ours=(one three)
 if [ -n "$before" ]; then
@@ -82,10 +83,10 @@ for part in "${parts[@]}"; do
   esac
 done
 
-# The heap limit is about twice the live data of the large tables. With the JVM's default, memory use shows the machine's size.
+# With the heap and collector of RocketMQ's runserver.sh.
 start_java() {
-  local address port options=("$@")
-  [ $# -gt 0 ] || options=("-Xmx${java_heap:-256m}")
+  local address port options=("-Xms${java_heap_gib}g" "-Xmx${java_heap_gib}g" -XX:MetaspaceSize=128m -XX:MaxMetaspaceSize=320m
+    -XX:+UseG1GC -XX:G1HeapRegionSize=16m -XX:G1ReservePercent=25 -XX:InitiatingHeapOccupancyPercent=30 -XX:SoftRefLRUPolicyMSPerMB=0)
   for address in ${addresses//,/ }; do
     port=${address#*:}
     printf '%s\n' "listenPort=$port" "rocketmqHome=$work/data" "kvConfigPath=$work/data/$port.json" >"$work/$port.conf"
@@ -96,20 +97,19 @@ start_java() {
 }
 start_three_java() { start_java; }
 
-# The heap and collector of RocketMQ's runserver.sh.
-start_stock_java() {
-  start_java -Xms4g -Xmx4g -XX:MetaspaceSize=128m -XX:MaxMetaspaceSize=320m -XX:+UseG1GC -XX:G1HeapRegionSize=16m \
-    -XX:G1ReservePercent=25 -XX:InitiatingHeapOccupancyPercent=30 -XX:SoftRefLRUPolicyMSPerMB=0
-}
-
 start_one() { spawn one "${1:-$BIN}" serve --listen "$addresses" --data "$work/data/one" -DhttpTrustLoopback=true; }
 
 start_three() {
   local node members=1=127.0.0.1:$((base_port + 100)),2=127.0.0.1:$((base_port + 101)),3=127.0.0.1:$((base_port + 102))
   for node in 1 2 3; do
     spawn "node$node" "${1:-$BIN}" serve --listen "127.0.0.1:$((base_port + node - 1))" --node-id "$node" \
-      --members "$members" --data "$work/data/$node" -DhttpTrustLoopback=true
+      --members "$members" --data "$work/data/$node" -DhttpTrustLoopback=true "${@:2}"
   done
+}
+
+# Like the tuned etcd, these nodes campaign after 250 ms of silence at the earliest.
+start_three_tuned() {
+  start_three "$BIN" -DheartbeatIntervalMillis=50 -DelectionTimeoutMinMillis=100 -DelectionTimeoutMaxMillis=150
 }
 
 start_three_temporary() { spawn dev env "TMPDIR=$work/data" "$BIN" dev --temporary --port "$base_port"; }
@@ -182,7 +182,7 @@ measure() {
 scenario() {
   local server=$1 script=$repository/scripts/lib/bench_$2.py name=$3 warmup=0 processes figures
   echo "run $run, $name: $server" >&2
-  java_heap=512m start "$server"
+  start "$server"
   [[ $server != *java ]] || warmup=$warmup_seconds
   # In the order of the addresses.
   processes=$(for process in "${!pids[@]}"; do echo "$process ${pids[$process]}"; done | sort | cut -d' ' -f2 | paste -sd,)
@@ -191,12 +191,12 @@ scenario() {
 }
 
 fleet() {
-  for server in java stock_java three_java "${ours[@]}"; do
+  for server in java three_java "${ours[@]}"; do
     scenario "$server" fleet fleet
   done
   bare_brokers=30 start bare
   measure bare fleet lookups --topics 100000 --spread 30
-  for server in ${before:+three_before} three; do scenario "$server" fleet fleet_burst; done
+  for server in ${before:+three_before} three three_tuned; do scenario "$server" fleet fleet_burst; done
 }
 
 tenfold() { for server in ${before:+one_before} one; do scenario "$server" fleet tenfold; done; }
@@ -204,9 +204,10 @@ tenfold() { for server in ${before:+one_before} one; do scenario "$server" fleet
 views() { for server in ${before:+one_before} one; do scenario "$server" views views; done; }
 
 outage() {
-  for server in three_etcd three_etcd_tuned ${before:+three_before} three; do
+  for server in three_etcd three_etcd_tuned ${before:+three_before} three three_tuned; do
     scenario "$server" cluster outage
-    [[ $server == *etcd* ]] || scenario "$server" cluster master_and_leader
+    scenario "$server" cluster silence
+    [[ $server == *etcd* || $server == *tuned ]] || scenario "$server" cluster master_and_leader
   done
 }
 
@@ -257,7 +258,7 @@ commits() {
   record three commits figures "$figures"
 }
 
-report method "$BIN" "$release" "$seconds" "$warmup_seconds" "$work" >"$work/results"
+report method "$BIN" "$release" "$java_heap_gib GiB" "$seconds" "$warmup_seconds" "$work" >"$work/results"
 mkdir -p "$out"
 for run in $(seq "$runs"); do
   for part in "${parts[@]}"; do

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from bench_common import (
     PUT_KV,
+    TIMEOUT_SECONDS,
     Connection,
     Figures,
     Servers,
@@ -26,12 +27,13 @@ from bench_common import (
 from bench_controller import REPLICA_INFO, Replica, switch_on
 
 SETTLE_SECONDS, IDLE_SECONDS = 4, 10
-# etcd holds a write that it has forwarded to a dead leader for seconds, so its client must not wait for the answer.
-ETCD_TIMEOUT_SECONDS = 0.05
+# A write that was forwarded to a silent leader waits for seconds, in etcd also one to a dead leader. So clients do not wait.
+RETRY_SECONDS = 0.05
 
 
 class Nodes:
     data_flag = "--data"
+    timeout_seconds: float = TIMEOUT_SECONDS
 
     def is_leader(self, address: str) -> bool:
         status = json.loads(http_get(address, "/api/v1/status"))
@@ -39,6 +41,7 @@ class Nodes:
 
     def write(self, address: str) -> None:
         with closing(Connection(address)) as client:
+            client.socket.settimeout(self.timeout_seconds)
             client.call(PUT_KV, namespace="bench", key="time", value=str(time.monotonic_ns()))
 
 
@@ -47,7 +50,7 @@ class Etcd(Nodes):
 
     def call(self, address: str, method: str, **fields: bytes) -> Figures:
         body = json.dumps({key: base64.b64encode(value).decode() for key, value in fields.items()})
-        with urllib.request.urlopen(f"http://{address}/v3/{method}", body.encode(), ETCD_TIMEOUT_SECONDS) as answer:
+        with urllib.request.urlopen(f"http://{address}/v3/{method}", body.encode(), RETRY_SECONDS) as answer:
             return dict(json.load(answer))
 
     def is_leader(self, address: str) -> bool:
@@ -102,6 +105,13 @@ def outage(servers: Servers, figures: Figures) -> None:
     figures["outageMs"] = ms_to_write(nodes, servers.addresses[leader - 1])
 
 
+def silence(servers: Servers, figures: Figures) -> None:
+    nodes, leader = settled(servers)
+    nodes.timeout_seconds = RETRY_SECONDS
+    os.kill(servers.pids[leader], signal.SIGSTOP)
+    figures["outageMs"] = ms_to_write(nodes, servers.addresses[leader - 1])
+
+
 def master_and_leader(servers: Servers, figures: Figures) -> None:
     switch_on(servers)
     _, leader = settled(servers)
@@ -125,4 +135,4 @@ def master_and_leader(servers: Servers, figures: Figures) -> None:
 
 
 if __name__ == "__main__":
-    main({"idle": idle, "outage": outage, "master_and_leader": master_and_leader})
+    main({"idle": idle, "outage": outage, "silence": silence, "master_and_leader": master_and_leader})

@@ -22,6 +22,8 @@ PUT_KV, REGISTER_BROKER, GET_ROUTE, GET_CLUSTER_INFO, GET_ALL_TOPICS = 100, 103,
 TIMEOUT_SECONDS = 120
 # The default distance of a node's other ports from its RocketMQ port.
 PEER_PORT_OFFSET, HTTP_PORT_OFFSET = 100, 200
+# Not the host that the brokers connect from, so the nodes do not probe their made-up ports.
+BROKER_HOST = "127.0.0.2"
 
 Figures = dict[str, Any]
 
@@ -111,7 +113,7 @@ def register(addresses: Sequence[str], broker: int, table: TopicTable, **more: s
         "clusterName": "bench",
         "brokerName": f"bench-{broker}",
         "brokerId": "0",
-        "brokerAddr": f"127.0.0.2:{50000 + broker}",
+        "brokerAddr": f"{BROKER_HOST}:{50000 + broker}",
         "haServerAddr": "127.0.0.1:10912",
         "heartbeatTimeoutMillis": "3600000",
         "compressed": "false",

@@ -8,6 +8,7 @@ import time
 from statistics import median
 
 from bench_common import (
+    BROKER_HOST,
     GET_ROUTE,
     Connection,
     Figures,
@@ -54,8 +55,8 @@ class Load:
 def views(servers: Servers, figures: Figures) -> None:
     fleet, [address], [pid] = Fleet(), servers.addresses, servers.pids
     brokers = [register([address], broker, fleet.table(broker), __ZONE_NAME=ZONE) for broker in range(len(fleet.topics_of))]
-    plain = Load(address, fleet.topics, "127.0.0.1", {})
-    zoned = Load(address, fleet.topics, "127.0.0.1", {"__ZONE_MODE": "true", "__ZONE_NAME": ZONE})
+    plain = Load(address, fleet.topics, BROKER_HOST, {})
+    zoned = Load(address, fleet.topics, BROKER_HOST, {"__ZONE_MODE": "true", "__ZONE_NAME": ZONE})
     mapped = Load(address, fleet.topics, MAPPED_HOST, {})
 
     def change_view(command: str) -> None:
@@ -65,7 +66,7 @@ def views(servers: Servers, figures: Figures) -> None:
         turns = []
         for _ in range(round(servers.seconds / TURN_SECONDS)):
             turn = {"plain": plain.cpu_us(pid, depth), "zone": zoned.cpu_us(pid, depth)}
-            change_view(f"set bench --clients 127.0.0.1 --map 127.0.0.1={MAPPED_HOST}")
+            change_view(f"set bench --clients 127.0.0.1 --map {BROKER_HOST}={MAPPED_HOST}")
             turns.append(turn | {"view": mapped.cpu_us(pid, depth)})
             change_view("delete bench")
         figures[f"plainUs{depth}"] = median(turn["plain"] for turn in turns)

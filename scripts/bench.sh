@@ -51,7 +51,8 @@ if [ -n "$report_only" ]; then
 fi
 [[ $runs =~ ^[1-9][0-9]*$ ]] || die "--runs $runs is not a positive integer"
 [[ $seconds =~ ^[1-9][0-9]*$ ]] || die "--seconds $seconds is not a positive integer"
-warmup_seconds=$((2 * seconds))
+# Java is warm once it has stopped improving for this long.
+warmup_seconds=12
 java_heap_gib=4
 [ ${#parts[@]} -gt 0 ] || parts=(fleet tenfold clients controller lookups registrations large events commits views outage idle)
 ours=(one three)
@@ -89,7 +90,9 @@ start_java() {
     -XX:+UseG1GC -XX:G1HeapRegionSize=16m -XX:G1ReservePercent=25 -XX:InitiatingHeapOccupancyPercent=30 -XX:SoftRefLRUPolicyMSPerMB=0)
   for address in ${addresses//,/ }; do
     port=${address#*:}
-    printf '%s\n' "listenPort=$port" "rocketmqHome=$work/data" "kvConfigPath=$work/data/$port.json" >"$work/$port.conf"
+    # The simulated brokers send no heartbeats, and a warm-up can outlast Java's patience with idle connections.
+    printf '%s\n' "listenPort=$port" "rocketmqHome=$work/data" "kvConfigPath=$work/data/$port.json" \
+      serverChannelMaxIdleTimeSeconds=3600 >"$work/$port.conf"
     spawn "java$port" java "${options[@]}" "-Duser.home=$work/data" \
       "-Drmq.logback.configurationFile=$repository/tests/interop/logback.xml" \
       -cp "$(cat "$work/classpath")" org.apache.rocketmq.namesrv.NamesrvStartup -c "$work/$port.conf"
@@ -161,32 +164,33 @@ start() {
   done
 }
 
-bench() { "$BIN" bench "$@" --addr "$addresses" --seconds "$seconds" --timeout-ms 60000 --json; }
-
 # record SERVER WORKLOAD KEY JSON: one line of the results.
 record() { echo "{\"run\": $run, \"server\": \"$1\", \"workload\": \"$2\", \"$3\": ${4//$'\n'/}}" >>"$work/results"; }
 
-# measure SERVER WORKLOAD ARGUMENT...
+# helper SERVER SCRIPT ARGUMENT: runs scripts/lib/bench_SCRIPT.py against the running processes.
+helper() {
+  local warmup=0 processes
+  [[ $1 != *java ]] || warmup=$warmup_seconds
+  # In the order of the addresses.
+  processes=$(for process in "${!pids[@]}"; do echo "$process ${pids[$process]}"; done | sort | cut -d' ' -f2 | paste -sd,)
+  python3 -B "$repository/scripts/lib/bench_$2.py" "$3" "$BIN" "$addresses" "$processes" "$seconds" "$warmup"
+}
+
+# measure SERVER WORKLOAD ARGUMENT...: runs `raft-namesrv bench ARGUMENT...`.
 measure() {
-  local server=$1 workload=$2 processes=${pids[*]} more=() report
-  shift 2
+  local server=$1 workload=$2 flags=${*:3} report
   echo "run $run, $workload: $server" >&2
-  [ "$server $1" != "bare lookups" ] || more=(--brokers 0)
-  # The JVM compiles what runs often.
-  [[ $server != *java ]] || seconds=$warmup_seconds bench "$@" >/dev/null
-  report=$(bench "$@" "${more[@]}" --pid "${processes// /,}")
+  [ "$server $3" != "bare lookups" ] || flags+=' --brokers 0'
+  report=$(helper "$server" load "$flags")
   record "$server" "$workload" report "$report"
 }
 
 # scenario SERVER SCRIPT NAME: runs one scenario of scripts/lib/bench_SCRIPT.py against new processes.
 scenario() {
-  local server=$1 script=$repository/scripts/lib/bench_$2.py name=$3 warmup=0 processes figures
+  local server=$1 name=$3 figures
   echo "run $run, $name: $server" >&2
   start "$server"
-  [[ $server != *java ]] || warmup=$warmup_seconds
-  # In the order of the addresses.
-  processes=$(for process in "${!pids[@]}"; do echo "$process ${pids[$process]}"; done | sort | cut -d' ' -f2 | paste -sd,)
-  figures=$(python3 -B "$script" "$name" "$BIN" "$addresses" "$processes" "$seconds" "$warmup")
+  figures=$(helper "$@")
   record "$server" "$name" figures "$figures"
 }
 

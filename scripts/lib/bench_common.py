@@ -208,11 +208,26 @@ class Servers:
         return dict(json.loads(report))
 
     def saturate(self, topic_flags: str) -> Figures:
-        """Looks up registered topics at full speed. The report includes CPU time and memory."""
-        flags = f"lookups --brokers 0 {topic_flags} --pid {','.join(map(str, self.pids))}"
-        if self.warmup_seconds:
-            self.bench(f"{flags} --seconds {self.warmup_seconds}")
-        return self.bench(f"{flags} --seconds {self.seconds}")
+        """Looks up registered topics at full speed."""
+        return self.measure(f"lookups --brokers 0 {topic_flags}")
+
+    def measure(self, flags: str) -> Figures:
+        """Runs a load after the warm-up. The report includes CPU time and memory."""
+        flags += f" --seconds {self.seconds} --pid {','.join(map(str, self.pids))}"
+        self.warm_up(flags)
+        return self.bench(flags)
+
+    def warm_up(self, flags: str) -> None:
+        """Repeats a load until neither its rate nor the servers' memory has grown for `warmup_seconds`.
+
+        A JVM is slow until it has compiled its code and touched its heap once. How long that takes depends on the machine.
+        """
+        best_rate, most_memory, grown = 0.0, 0.0, time.monotonic()
+        while time.monotonic() - grown < self.warmup_seconds:
+            rate = self.bench(flags)["loads"][0]["perSecond"]
+            memory = sum(memory_mib("VmRSS", pid) for pid in self.pids)
+            if rate > best_rate * 1.1 or memory > most_memory * 1.02:
+                best_rate, most_memory, grown = max(rate, best_rate), max(memory, most_memory), time.monotonic()
 
     @contextmanager
     def lookups(self, figures: Figures, name: str, seconds: int, addresses: Sequence[str] = ()) -> Iterator[None]:
@@ -230,10 +245,14 @@ class Servers:
         figures[name] = json.loads(report)["loads"][0]["p99Us"] / 1000
 
 
+def servers_of(arguments: Sequence[str]) -> Servers:
+    """Reads `BIN ADDRESSES PIDS SECONDS WARMUP_SECONDS`."""
+    binary, addresses, pids, seconds, warmup_seconds = arguments
+    return Servers(binary, addresses.split(","), list(map(int, pids.split(","))), int(seconds), int(warmup_seconds))
+
+
 def main(scenarios: dict[str, Callable[[Servers, Figures], object]]) -> None:
     """Runs `SCENARIO BIN ADDRESSES PIDS SECONDS WARMUP_SECONDS`, and prints the figures as a JSON object."""
-    scenario, binary, addresses, pids, seconds, warmup_seconds = sys.argv[1:]
-    servers = Servers(binary, addresses.split(","), list(map(int, pids.split(","))), int(seconds), int(warmup_seconds))
     figures: Figures = {}
-    scenarios[scenario](servers, figures)
+    scenarios[sys.argv[1]](servers_of(sys.argv[2:]), figures)
     print(json.dumps(figures))

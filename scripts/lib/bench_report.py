@@ -135,7 +135,7 @@ METHOD = """| | |
 | Command | `scripts/bench.sh --seconds {seconds}`, on {date} |
 | Machine | {cores} cores ({cpu}), {memoryGiB} GiB, {system}, data on {fileSystem} |
 | Servers | {version}; RocketMQ {release} on {java}, with a heap of {javaHeap} |
-| Duration | {seconds} s per measurement, after {warmupSeconds} s of warm-up for Java |"""
+| Duration | {seconds} s per measurement. Java first runs each load until its rate and its memory have not grown for {warmupSeconds} s. |"""
 
 PAGE = Path(__file__).parents[2] / "docs/benchmarks/README.md"
 # The page's prose stays, and the text between these markers is replaced.

@@ -1,4 +1,4 @@
-#!/usr/bin/env bash
+#!/bin/sh
 # A cluster of local nodes that outlives this script.
 #   scripts/cluster.sh start          start the nodes that do not run, wait until each is ready; status 3: a port is taken
 #   scripts/cluster.sh start N        only node N
@@ -15,8 +15,10 @@
 # BASE_PORT (9876) of node 1, node 2 has the next one; NODES (3); BIN, the server's binary (default: the installed one, or else the release build);
 # NODE_ARGS, more arguments for each `serve`. With a HOST beyond loopback the nodes need a secret (export
 # RAFT_NAMESRV_PEER_SECRET), and changes need a token.
-set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
+set -eu
+repository=$(dirname "$0")/..
+. "$repository/scripts/lib/base.sh"
+. "$repository/scripts/lib/processes.sh"
 
 if is_packaged; then DIR=${DIR:-${XDG_STATE_HOME:-${HOME:-$PWD}/.local/state}/raft-namesrv/cluster}; fi
 DIR=${DIR:-$repository/data/cluster}
@@ -28,49 +30,55 @@ address() { echo "$HOST:$((BASE_PORT + $1 - 1))"; }
 
 http_address() { echo "$HOST:$((BASE_PORT + $1 - 1 + 200))"; }
 
-members() {
-  local node list=
-  for node in $(seq "$NODES"); do
-    list+=",$node=$HOST:$((BASE_PORT + node - 1 + 100))"
-  done
-  echo "${list#,}"
-}
+member() { echo "$1=$HOST:$((BASE_PORT + $1 - 1 + 100))"; }
 
-addresses() {
-  local node list=
-  for node in $(seq "$NODES"); do
-    list+=";$(address "$node")"
+# each COMMAND [ARGUMENT]: runs it for every node, whose number comes first.
+each() (
+  number=1
+  while [ "$number" -le "$NODES" ]; do
+    "$1" "$number" ${2:+"$2"}
+    number=$((number + 1))
   done
-  echo "${list#;}"
-}
+)
+
+# joined SEPARATOR: the lines of the input as one.
+joined() { awk -v separator="$1" '{ printf "%s%s", (NR > 1 ? separator : ""), $0 } END { print "" }'; }
+
+members() { each member | joined ,; }
+
+addresses() { each address | joined ';'; }
+
+# within_a_minute COMMAND...: true as soon as the command is.
+within_a_minute() (
+  deadline=$(($(date +%s) + 60))
+  until "$@" >/dev/null 2>&1; do
+    [ "$(date +%s)" -le "$deadline" ] || return 1
+    sleep 0.1 2>/dev/null || sleep 1
+  done
+)
 
 # The pid of node N while it runs. A pid file that a reboot left behind must not hit a stranger.
-pid_of() {
-  local pid
-  pid=$(cat "$DIR/$1.pid" 2>/dev/null) || return 1
-  gone "$pid" && return 1
-  tr '\0' '\n' <"/proc/$pid/cmdline" 2>/dev/null | grep -qxF -e "$DIR/$1" || return 1
-  echo "$pid"
-}
+pid_of() (
+  pid=$(cat "$DIR/$1.pid" 2>/dev/null) && ! gone "$pid" && has_data_directory "$pid" "$DIR/$1" && echo "$pid"
+)
 
 start_node() {
-  local node=$1
+  node=$1
   if pid_of "$node" >/dev/null; then
     resume_node "$node"
     return
   fi
   mkdir -p "$DIR"
   # shellcheck disable=SC2086  # NODE_ARGS is a list of words
-  nohup "$BIN" serve --node-id "$node" --data "$DIR/$node" --listen "$(address "$node")" --members "$(members)" \
-    --http-listen "$(http_address "$node")" -DhttpTrustLoopback=true ${NODE_ARGS:-} >>"$DIR/$node.log" 2>&1 </dev/null &
+  (trap '' HUP && exec "$BIN" serve --node-id "$node" --data "$DIR/$node" --listen "$(address "$node")" --members "$(members)" \
+    --http-listen "$(http_address "$node")" -DhttpTrustLoopback=true ${NODE_ARGS:-}) >>"$DIR/$node.log" 2>&1 </dev/null &
   echo $! >"$DIR/$node.pid"
-  echo "started node $node (pid $!) at $(address "$node"), log in $DIR/$node.log"
+  say "started node $node (pid $!) at $(address "$node"), log in $DIR/$node.log"
 }
 
 # Waits until these nodes are ready. Status 3: one has ended, since somebody has one of its ports.
 await_ready() {
-  local node
-  wait_until 60 all_ready_or_one_ended "$@" || die "not all of the nodes $* are ready, see $DIR/*.log"
+  within_a_minute all_ready_or_one_ended "$@" || die "not all of the nodes $* are ready, see $DIR/*.log"
   for node in "$@"; do
     ended "$node" || continue
     tail -n 2 "$DIR/$node.log" >&2
@@ -81,7 +89,6 @@ await_ready() {
 
 # A new cluster is born when all are there: while one has ended, the others wait.
 all_ready_or_one_ended() {
-  local node
   for node in "$@"; do
     if ended "$node"; then return 0; fi
   done
@@ -95,52 +102,41 @@ ended() { gone "$(cat "$DIR/$1.pid")"; }
 ready() { "$BIN" probe --http "$(http_address "$1")"; }
 
 stop_node() {
-  local node=$1 signal=$2 pid
+  node=$1 signal=$2
   pid=$(pid_of "$node") || return 0
   # A paused node cannot handle SIGTERM.
   [ "$signal" = KILL ] || resume_node "$node"
   kill -s "$signal" "$pid"
-  wait_until 60 gone "$pid" || die "node $node (pid $pid) does not end"
+  within_a_minute gone "$pid" || die "node $node (pid $pid) does not end"
   echo "stopped node $node (pid $pid) with SIG$signal"
 }
 
-is_paused() { grep -qs '^State:.T' "/proc/$1/status"; }
-
-all_threads_paused() { is_paused "$1" && ! grep -qs '^State:.[^T]' "/proc/$1"/task/*/status; }
-
 pause_node() {
-  local pid
   pid=$(pid_of "$1")
   kill -s STOP "$pid"
-  wait_until 60 all_threads_paused "$pid" || die "node $1 (pid $pid) does not pause"
+  within_a_minute all_threads_paused "$pid" || die "node $1 (pid $pid) does not pause"
   echo "paused node $1 (pid $pid)"
 }
 
-resume_node() {
-  local pid
+resume_node() (
   pid=$(pid_of "$1") && is_paused "$pid" || return 0
   kill -s CONT "$pid"
   echo "resumed node $1 (pid $pid)"
-}
+)
 
 # Nodes that are down make `status` fail; it prints the others nevertheless.
 leader() { { "$BIN" status --addr "$(addresses)" 2>/dev/null || true; } | leader_in_status; }
 
-each() {
-  local command=$1 node
-  shift
-  for node in $(seq "$NODES"); do
-    "$command" "$node" "$@"
-  done
-}
-
 node_number() {
-  if ! [[ "${1:-}" =~ ^[1-9][0-9]*$ ]] || [ "$1" -gt "$NODES" ]; then die "which node? 1 to $NODES"; fi
+  case $1 in
+    '' | 0* | *[!0-9]*) false ;;
+    *) [ "$1" -le "$NODES" ] 2>/dev/null ;;
+  esac || die "which node? 1 to $NODES"
 }
 
 # The number of the running node that N or 'leader' names.
 running_node() {
-  local node=$1
+  node=$1
   if [ "$node" = leader ]; then
     installed_binary
     node=$(leader) || die "no node is the leader; see '$0 status'"
@@ -158,17 +154,17 @@ case "${1:-}" in
       node_number "$2"
       nodes=$2
     else
-      nodes=$(seq "$NODES")
+      nodes=$(each echo)
     fi
     for node in $nodes; do start_node "$node"; done
     # shellcheck disable=SC2086  # a list
     await_ready $nodes
-    echo "ready: node ${nodes//$'\n'/, }"
+    echo "ready: node $(echo "$nodes" | joined ', ')"
     ;;
   stop)
     if [ $# -gt 1 ]; then
       node_number "$2"
-      pid_of "$2" >/dev/null || echo "node $2 is not running in $DIR" >&2
+      pid_of "$2" >/dev/null || say "node $2 is not running in $DIR" >&2
       stop_node "$2" TERM
     else
       each stop_node TERM
@@ -193,13 +189,11 @@ case "${1:-}" in
   chaos)
     installed_binary
     shift
-    for node in $(seq "$NODES"); do running_node "$node" >/dev/null; done
+    each running_node >/dev/null
     export DIR HOST BASE_PORT NODES
-    commands=()
-    for pair in stop=kill start=start pause=pause resume=resume; do
-      commands+=("--${pair%=*}-command" "$(printf %q "$repository/scripts/cluster.sh") ${pair#*=} \$CHAOS_NODE")
-    done
-    exec "$BIN" chaos --addr "$(addresses)" "${commands[@]}" "$@"
+    self=$(quoted "$repository/scripts/cluster.sh")
+    exec "$BIN" chaos --addr "$(addresses)" --stop-command "$self kill \$CHAOS_NODE" --start-command "$self start \$CHAOS_NODE" \
+      --pause-command "$self pause \$CHAOS_NODE" --resume-command "$self resume \$CHAOS_NODE" "$@"
     ;;
   status)
     installed_binary

@@ -15,6 +15,7 @@
 #         package     dpkg-shlibdeps; cargo-deb (by cargo), for scripts/package-test.sh
 #         supply-chain  jq; cargo-deny and syft (conda-forge, by micromamba), for scripts/supply-chain.sh
 #         fuzz        a C++ compiler; cargo-fuzz (by cargo), for scripts/fuzz.sh
+#         shells      dash, BusyBox and ps, for tests/scripts/shells.sh
 #         dead-host   ip and network namespaces, for scripts/dead-host-test.sh
 #         power-cut   mkfs.ext4 and loop devices, for scripts/power-cut.sh
 # Needs root only when something is missing. Rust itself comes from rustup (rust-toolchain.toml names the version).
@@ -104,6 +105,11 @@ for group in "$@"; do
     fuzz)
       need c++ g++
       [ -x "$cache/fuzz/bin/cargo-fuzz" ] || cargo install --quiet --locked --debug --root "$cache/fuzz" --version 0.13.1 cargo-fuzz
+      ;;
+    shells)
+      need dash dash
+      need busybox busybox
+      need ps procps
       ;;
     dead-host)
       need ip iproute2

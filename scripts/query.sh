@@ -1,9 +1,10 @@
-#!/usr/bin/env bash
+#!/bin/sh
 # Asks every node for one topic and compares the answers; fails when one has none or they differ.
 #   scripts/query.sh TOPIC [FLAG...]     flags of `raft-namesrv route`, such as --linearizable or --json
 # Environment: NAMESRV_ADDR, the nodes (default: those of scripts/cluster.sh); BIN, the binary (default: the installed one, or else the release build).
-set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
+set -eu
+repository=$(dirname "$0")/..
+. "$repository/scripts/lib/base.sh"
 
 case "${1:-}" in
   -h | --help) usage; exit 0 ;;

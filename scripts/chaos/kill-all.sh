@@ -1,10 +1,10 @@
-#!/usr/bin/env bash
+#!/bin/sh
 # Kills all nodes at once (kill -9) under load, and checks the history.
 #   scripts/chaos/kill-all.sh [--seconds N] [--seed S] [--nodes N] [--out DIR]
 # BIN names the server's binary (default: the installed one, or else the release build). docs/chaos.md has the output and the exit codes.
-set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/../lib/common.sh"
+set -eu
+repository=$(dirname "$0")/../..
+. "$repository/scripts/lib/chaos.sh"
 
 case "${1:-}" in -h | --help) usage; exit 0 ;; esac
-installed_binary
-exec "$BIN" chaos --faults kill-all "$@"
+chaos kill-all "$@"

@@ -1,13 +1,12 @@
-#!/usr/bin/env bash
+#!/bin/sh
 # Kills the leader again and again (kill -9) under load, and checks the history.
 #   scripts/chaos/kill-leader.sh [--rounds N | --seconds N] [--seed S] [--nodes N] [--out DIR]     5 rounds by default
 # BIN names the server's binary (default: the installed one, or else the release build). docs/chaos.md has the output.
 # The last line is 'N passed, N failed'; the exit code is 1 if any failed.
-set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/../lib/common.sh"
-. "$repository/scripts/lib/counted-chaos.sh"
+set -eu
+repository=$(dirname "$0")/../..
+. "$repository/scripts/lib/chaos.sh"
 
 case "${1:-}" in -h | --help) usage; exit 0 ;; esac
-installed_binary
 has_flag --rounds "$@" || has_flag --seconds "$@" || set -- --rounds 5 "$@"
-counted_chaos --faults kill-leader "$@"
+counted_chaos kill-leader "$@"

@@ -1,48 +1,12 @@
 # shellcheck shell=bash
-# Sourced by the scripts: counted checks, child processes ended by pid, waiting for conditions, free ports.
+# Sourced by the test and build scripts: counted checks, child processes ended by pid, waiting for conditions, free ports.
 
-repository=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+repository=$(dirname "${BASH_SOURCE[0]}")/../..
+. "$repository/scripts/lib/base.sh"
+. "$repository/scripts/lib/processes.sh"
 # Where install-build-deps.sh puts the tools that Debian lacks.
 # shellcheck disable=SC2034  # the scripts that source this use it
 cache=${XDG_CACHE_HOME:-${HOME:-/var/cache}/.cache}/raft-namesrv
-
-die() {
-  echo "${0##*/}: $*" >&2
-  exit 2
-}
-
-# The comment block at the top of the running script.
-usage() { sed -n '2,/^[^#]/s/^# \{0,1\}//p' "$0"; }
-
-# --- the server's binary: $BIN, or the release build
-
-binary() {
-  if [ -z "${BIN:-}" ]; then
-    (cd "$repository" && cargo build --release --locked) >&2
-    BIN=${CARGO_TARGET_DIR:-$repository/target}/release/raft-namesrv
-  fi
-  [ -x "$BIN" ] || die "$BIN is no executable file (BIN names the server's binary)"
-  export BIN
-}
-
-# The tarball and the package have the scripts in PREFIX/share/raft-namesrv, and their binary in PREFIX/bin.
-is_packaged() { [[ $repository == */share/raft-namesrv && ! -e $repository/Cargo.toml ]]; }
-
-# For the scripts that users run. A test of this checkout calls `binary`, because an installed one may be older.
-installed_binary() {
-  local path=$PATH
-  if is_packaged; then path=${repository%/*/*}/bin:$PATH; fi
-  if [ -z "${BIN:-}" ]; then
-    BIN=$(PATH=$path type -P raft-namesrv) || { ! is_packaged && command -v cargo >/dev/null; } \
-      || die "raft-namesrv is not on the PATH, and cannot be built here; install it, or set BIN"
-    echo "using ${BIN:-the release build of this checkout}; set BIN for another binary" >&2
-  fi
-  binary
-}
-
-# Reads the table of `raft-namesrv status` and gives the number of the leader, the one of the newest term should two
-# claim to be it.
-leader_in_status() { awk '$3 == "leader" && $4 >= term { term = $4; node = $2 } END { if (!node) exit 1; print node }'; }
 
 # --- checks
 
@@ -107,13 +71,6 @@ end_all() {
   done
 }
 
-# A zombie counts, but only once its other threads have ended: one that is still in fsync keeps the ports and files open.
-gone() {
-  local status
-  status=$(cat "/proc/$1/status" 2>/dev/null) || return 0
-  [[ $status == *$'\nState:\tZ'*$'\nThreads:\t1\n'* ]]
-}
-
 # --- conditions
 
 now_ms() { echo $((${EPOCHREALTIME/[.,]/} / 1000)); }
@@ -136,6 +93,14 @@ prints() {
   local output
   output=$("${@:2}" 2>&1) || true
   grep -qE -e "$1" <<<"$output" || ! printf '%s\nexpected: %s\n' "$output" "$1"
+}
+
+# exits CODE PATTERN COMMAND...: the command exits with that code, and its output matches.
+exits() {
+  local output status=0
+  output=$("${@:3}" 2>&1) || status=$?
+  printf '%s\nexit code %s; expected %s, and: %s\n' "$output" "$status" "$1" "$2"
+  [ "$status" = "$1" ] && grep -qE -e "$2" <<<"$output"
 }
 
 # links_are_valid DIRECTORY: every relative link in its Markdown pages names a file; prints those that do not.

@@ -66,9 +66,9 @@ fn scripts_use_strict_mode_and_have_help() {
         if !is_executable(&path) {
             continue;
         }
-        if !source.text.starts_with("#!/usr/bin/env bash\n") || !source.text.contains("\nset -euo pipefail\n")
-        {
-            offenders.push(format!("{}: missing '#!/usr/bin/env bash' or 'set -euo pipefail'", source.path));
+        let modes = [("#!/usr/bin/env bash\n", "\nset -euo pipefail\n"), ("#!/bin/sh\n", "\nset -eu\n")];
+        if !modes.iter().any(|(shell, mode)| source.text.starts_with(shell) && source.text.contains(mode)) {
+            offenders.push(format!("{}: has neither of {modes:?}", source.path));
         }
         // A script that does not recognize the flag might ignore it and run for real.
         if !source.text.contains("--help") {

@@ -49,6 +49,26 @@ services:
       --advertise-address 127.0.0.1:9878 --advertise-http-address 127.0.0.1:10078
     ports: ["9878:9876", "127.0.0.1:10078:10076"]
     volumes: ["node3:/var/lib/raft-namesrv", "secret:/etc/raft-namesrv:ro"]
+  # Two simulated brokers with topics from play-topic-0 on: `docker compose --profile demo up -d --wait`.
+  play:
+    profiles: [demo]
+    image: raft-namesrv
+    pull_policy: never
+    restart: unless-stopped
+    depends_on:
+      node1: { condition: service_healthy }
+      node2: { condition: service_healthy }
+      node3: { condition: service_healthy }
+    environment:
+      NAMESRV_ADDR: node1:9876;node2:9876;node3:9876
+    command: play --brokers 2
+    # In place of the image's volume, which `down` would leave behind.
+    tmpfs: /var/lib/raft-namesrv
+    healthcheck:
+      test: [CMD, raft-namesrv, route, play-topic-0, --no-discover]
+      interval: 3s
+      timeout: 10s
+      start_period: 30s
 
 volumes:
   secret:

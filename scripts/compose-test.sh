@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # `docker compose up` in a fresh copy of the repository, with a Docker daemon of the test's own: the image is built once,
 # three nodes become healthy, agree, lose their leader, go on, and the restart policy brings it back; `chaos` attaches to
-# them. Then the same file with docker-compose 1 and the legacy builder.
+# them. The users' scripts run with nothing but Docker. Then the same file with docker-compose 1 and the legacy builder.
 #   scripts/compose-test.sh [--compile] [--keep | --help]
 # --compile  compile in the image's build stage, with this machine's Rust toolchain and downloaded crates. Without it, a
 #            stand-in for cargo delivers BIN, which must be in this checkout's target directory (default: the release build)
@@ -12,6 +12,7 @@
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 . "$repository/scripts/lib/containers.sh"
+. "$repository/tests/scripts/with-docker.sh"
 
 compile=no
 if [ "${1:-}" = --compile ]; then
@@ -24,7 +25,7 @@ clone=$work/clone
 rust_image=$(sed -n 's/^FROM \(rust:[^ ]*\).*/\1/p' "$repository/Dockerfile")
 
 cleanup() {
-  compose down --volumes --timeout 5 >/dev/null 2>&1 || true
+  compose --profile demo down --volumes --timeout 5 >/dev/null 2>&1 || true
   end_containers
 }
 trap cleanup EXIT
@@ -159,6 +160,7 @@ go_on
 check 'the server runs as a user of its own' [ "$(docker inspect --format '{{.Config.User}}' raft-namesrv)" = raft-namesrv ]
 check 'all become healthy' wait_until 60 healthy 1 2 3
 go_on
+check '  without the simulated brokers' three_nodes_and 1
 check 'a key is put through node 1' namesrv kv put --addr "$(address 1)" TEST first 1
 check '  and read at every node' wait_until 5 value_at first 1 1 2 3
 
@@ -202,10 +204,14 @@ docker rm --force --volumes drop-in >/dev/null
 check 'compose takes everything down' compose down --volumes
 check '  and leaves nothing' nothing_left
 
+check_scripts_with_docker
+
 check 'the image is removed' docker rmi raft-namesrv
 # One compilation shows that it works.
 if [ "$compile" = yes ]; then check "a stand-in for $rust_image is made" import_rust_stand_in; fi
 check 'docker-compose 1 builds it without BuildKit, and starts the nodes' legacy_compose up --detach
 check '  which become healthy' eventually 60 namesrv status --addr "$(address 1)"
+rm "$DOCKER_CONFIG/cli-plugins/docker-compose"
+check '  and the scripts find them' exits 1 'node3:9876' as_user 'scripts/query.sh absent --compose'
 check '  and are taken down' legacy_compose down --volumes
 summary

@@ -44,7 +44,7 @@ collect_files() {
   cp -R README.md README.zh-CN.md SECURITY.md CHANGELOG.md CONTRIBUTING.md LICENSE docker-compose.yml docs deploy "$manual"
   install -D src/admin/openapi.yaml "$manual/src/admin/openapi.yaml"
   mkdir "$stage/share/raft-namesrv"
-  cp --parents scripts/{cluster,query,chaos/*,lib/{base,chaos,processes}}.sh "$stage/share/raft-namesrv"
+  cp --parents scripts/{cluster,query,chaos/*,lib/{base,chaos,chaos-container,compose,processes}}.sh "$stage/share/raft-namesrv"
   chmod -R u=rwX,go=rX "$stage"
 }
 

@@ -10,7 +10,7 @@
 #         page        Chromium and a font, for scripts/page-test.sh (which also needs Node.js 20 or later)
 #         interop     JDK 17, Maven, Go, Python 3, OpenSSL, ip, socat, jq, HAProxy, for scripts/interop.sh and the other scripts that run RocketMQ
 #         containers  dockerd, docker-compose, debootstrap, for scripts/compose-test.sh
-#         compose     Compose 2 (conda-forge, by micromamba), for scripts/compose-test.sh
+#         compose     BusyBox; Compose 2 (conda-forge, by micromamba), for scripts/compose-test.sh
 #         kubernetes  etcd, CNI plugins; Kubernetes, Helm, CoreDNS (conda-forge, by micromamba), for scripts/kubernetes-test.sh
 #         package     dpkg-shlibdeps; cargo-deb (by cargo), for scripts/package-test.sh
 #         supply-chain  jq; cargo-deny and syft (conda-forge, by micromamba), for scripts/supply-chain.sh
@@ -78,6 +78,7 @@ for group in "$@"; do
       need debootstrap debootstrap
       ;;
     compose)
+      need busybox busybox
       # Version 2 has BuildKit's client built in.
       [ -x "$cache/compose/bin/docker-compose" ] || micromamba create --quiet --yes --prefix "$cache/compose" \
         --channel conda-forge docker-compose=2.40

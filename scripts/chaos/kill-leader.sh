@@ -1,6 +1,7 @@
 #!/bin/sh
 # Kills the leader again and again (kill -9) under load, and checks the history.
-#   scripts/chaos/kill-leader.sh [--rounds N | --seconds N] [--seed S] [--nodes N] [--out DIR]     5 rounds by default
+#   scripts/chaos/kill-leader.sh [--rounds N | --seconds N] [--seed S] [--nodes N | --compose] [--out DIR]     5 rounds by default
+# --compose tests the running cluster of docker-compose.yml. Otherwise the script starts nodes of its own.
 # BIN names the server's binary (default: the installed one, or else the release build). docs/chaos.md has the output.
 # The last line is 'N passed, N failed'; the exit code is 1 if any failed.
 set -eu

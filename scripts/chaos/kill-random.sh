@@ -1,6 +1,7 @@
 #!/bin/sh
 # Kills a random node, or a majority (kill -9), under load, and checks the history.
-#   scripts/chaos/kill-random.sh [--seconds N | --rounds N] [--seed S] [--nodes N] [--out DIR]     30 seconds by default
+#   scripts/chaos/kill-random.sh [--seconds N | --rounds N] [--seed S] [--nodes N | --compose] [--out DIR]     30 seconds by default
+# --compose tests the running cluster of docker-compose.yml. Otherwise the script starts nodes of its own.
 # BIN names the server's binary (default: the installed one, or else the release build). docs/chaos.md has the output.
 # The last line is 'N passed, N failed'; the exit code is 1 if any failed.
 set -eu

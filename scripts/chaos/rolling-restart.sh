@@ -1,6 +1,7 @@
 #!/bin/sh
 # Restarts each node gracefully under load, and checks the history.
-#   scripts/chaos/rolling-restart.sh [--seconds N] [--seed S] [--nodes N] [--out DIR]
+#   scripts/chaos/rolling-restart.sh [--seconds N] [--seed S] [--nodes N | --compose] [--out DIR]
+# --compose tests the running cluster of docker-compose.yml. Otherwise the script starts nodes of its own.
 # BIN names the server's binary (default: the installed one, or else the release build). docs/chaos.md has the output and the exit codes.
 set -eu
 repository=$(dirname "$0")/../..

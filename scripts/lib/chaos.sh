@@ -2,6 +2,8 @@
 # What the scripts in ../chaos share.
 
 . "$repository/scripts/lib/base.sh"
+. "$repository/scripts/lib/compose.sh"
+. "$repository/scripts/lib/chaos-container.sh"
 
 # has_flag FLAG ARGUMENT...
 has_flag() (
@@ -13,21 +15,49 @@ has_flag() (
   return 1
 )
 
+# choose_runner ARGUMENT...: sets $run, the function that runs `raft-namesrv chaos`.
+choose_runner() {
+  run=chaos_in_container
+  if has_flag --compose "$@"; then
+    ! has_flag --nodes "$@" || die "--nodes needs nodes that the script starts; leave out --compose"
+    find_compose_cluster
+    [ -z "$not_running" ] || die "not running:$not_running; run '$compose_program start' or '$compose_program unpause' first"
+  elif ! can_get_binary && docker image inspect raft-namesrv >/dev/null 2>&1; then
+    say "using the image raft-namesrv, with nodes of its own; pass --compose to test the Compose cluster" >&2
+    image=raft-namesrv network=none containers=''
+  else
+    installed_binary
+    run=chaos_as_child
+  fi
+}
+
+# Sets $work. A POSIX shell runs no exit trap at a signal that it does not handle.
+make_work_directory() {
+  work=$(mktemp -d)
+  trap 'remove_container; rm -rf "$work"' EXIT
+  trap 'exit 129' HUP
+  trap 'exit 130' INT
+  trap 'exit 143' TERM
+  trap : PIPE
+}
+
 # chaos FAULTS ARGUMENT...
 chaos() {
-  installed_binary
-  exec "$BIN" chaos --faults "$@"
+  choose_runner "$@"
+  [ "$run" = chaos_in_container ] || exec "$BIN" chaos --faults "$@"
+  make_work_directory
+  chaos_in_container "$@"
+  exit "$status"
 }
 
 # counted_chaos FAULTS ARGUMENT...: the same, but ends with 'N passed, N failed'.
 counted_chaos() {
-  installed_binary
-  work=$(mktemp -d)
-  trap 'rm -rf "$work"' EXIT
+  choose_runner "$@"
+  make_work_directory
   mkfifo "$work/printed"
   tee -i "$work/output" <"$work/printed" &
   printer=$!
-  chaos_as_child "$@" >"$work/printed"
+  "$run" "$@" >"$work/printed"
   wait "$printer"
   if [ "$status" = 2 ] || has_flag --help "$@" || has_flag -h "$@"; then exit "$status"; fi
   count_rules <"$work/output"

@@ -52,7 +52,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
-              image: raft-namesrv:0.1.1
+              image: raft-namesrv:0.1.2
               imagePullPolicy: IfNotPresent
               args:
                 - backup

@@ -6,7 +6,8 @@ ARG BINARY_FROM=build
 FROM rust:1.95.0-slim-bookworm AS build
 WORKDIR /src
 COPY scripts/install-build-deps.sh scripts/
-RUN scripts/install-build-deps.sh build
+# A context from Windows may lack the executable bit.
+RUN bash scripts/install-build-deps.sh build
 COPY . .
 # For --version, since the context has no .git.
 ARG SOURCE_COMMIT

@@ -11,6 +11,8 @@ x-node: &node
   # A node that finds its disk or its consensus dead exits on purpose, and its restart is the cure.
   restart: unless-stopped
   stop_grace_period: 10s
+  # Commands such as `backup FILE` write here.
+  working_dir: /tmp
   depends_on:
     secret: { condition: service_completed_successfully }
   environment:

@@ -39,10 +39,15 @@ install_plugin() {
   ln -s "$cache/compose/bin/docker-compose" "$DOCKER_CONFIG/cli-plugins/"
 }
 
+# Checks out the working tree as Git for Windows would.
 copy_repository() {
-  mkdir "$clone"
+  mkdir "$work/tree"
   git -C "$repository" ls-files -z --cached --others --exclude-standard \
-    | tar -C "$repository" --null --ignore-failed-read -T - -cf - | tar -C "$clone" -xf -
+    | tar -C "$repository" --null --ignore-failed-read -T - -cf - | tar -C "$work/tree" --no-same-owner -xf -
+  git -C "$work/tree" init --quiet
+  git -C "$work/tree" add --force .
+  git -C "$work/tree" -c core.autocrlf=true checkout-index --all --prefix "$clone/"
+  chmod -x "$clone/scripts/install-build-deps.sh"
 }
 
 # --- stand-ins for the rust image
@@ -178,6 +183,10 @@ check '  with what it missed' wait_until 5 value_at second 2 1 2 3
 
 check 'a change through the published port needs a token' prints 401 namesrv transfer --addr "$(address 1)"
 check '  and none inside a container' eventually 20 compose exec -T node1 raft-namesrv transfer
+
+check 'backup writes a file inside a container' compose exec -T node1 raft-namesrv backup first.backup
+check '  which is copied out' compose cp node1:/tmp/first.backup "$work"
+check 'chaos runs there too' prints 'faults: 1$' compose exec -T node1 raft-namesrv chaos --faults kill-leader --rounds 1
 
 check 'chaos attaches, and kills and starts containers' chaos_attaches
 check '  and leaves no broker behind' eventually 20 no_brokers

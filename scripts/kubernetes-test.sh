@@ -149,6 +149,10 @@ go_on
 check '  with ids from their ordinals' voters_are '1 2 3'
 check '  and the setting from the values' prints true at 1 settings get orderMessageEnable
 check 'a key is put' eventually 30 at 0 kv put TEST key kept
+check 'backup writes a file in a pod' eventually 30 at 0 backup first.backup
+check '  which is copied out' kubectl cp raft-namesrv-0:first.backup "$work/first.backup"
+check '  whole' "$BIN" backup show "$work/first.backup"
+check 'chaos runs in a pod' prints 'faults: 1$' at 1 chaos --faults kill-leader --rounds 1
 
 # No new pod can start, so the first eviction lasts.
 kubectl cordon machine >/dev/null

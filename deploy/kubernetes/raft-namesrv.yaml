@@ -129,6 +129,8 @@ spec:
           image: raft-namesrv:0.1.2
           imagePullPolicy: IfNotPresent
           args: [serve]
+          # Commands such as `backup FILE` write here.
+          workingDir: /var/lib/raft-namesrv
           env:
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }

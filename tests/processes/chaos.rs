@@ -319,3 +319,18 @@ fn report_has_the_median_outage_and_explains_failed_operations() {
         "{stdout}"
     );
 }
+
+#[test]
+fn own_nodes_do_not_inherit_the_identity_of_a_pod() {
+    let (dir, mut in_pod) = (tempfile::tempdir().unwrap(), program());
+    in_pod.env("RAFT_NAMESRV_POD_NAME", "pod-0");
+    for name in ["ADVERTISE_ADDRESS", "ADVERTISE_HTTP_ADDRESS", "ADOPT_FROM"] {
+        in_pod.env(format!("RAFT_NAMESRV_{name}"), "127.0.0.1:1");
+    }
+    let mut chaos = Run::spawn(in_pod, "none", dir.path(), &[]);
+    chaos.await_line("Running for");
+    until("brokers have found the controller of these nodes", || {
+        std::fs::read_to_string(dir.path().join("history.jsonl")).unwrap().contains(r#"{"controller":"#)
+    });
+    chaos.finish();
+}

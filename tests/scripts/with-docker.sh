@@ -58,6 +58,8 @@ check_scripts_with_docker() {
   check "${block[1]}" as_user "${block[1]}"
   check '  has killed a node of that cluster' has_event kill "$since"
   check "${block[2]}" exits 0 'node3:9876 .*the same as' as_user "${block[2]}"
+  check "the manual's route reaches all nodes from inside one" exits 0 'node3:9876 .*the same as' \
+    as_user "$(sed -n 's/^\$ \(docker compose exec .* route \)/\1/p' "$clone/docs/deployment.md")"
 
   check 'Ctrl-C checks the history, and leaves three nodes and no extra container' interrupted scripts/chaos/kill-leader.sh exited INT -
   check '  also under Bash' interrupted "$BASH scripts/chaos/pause.sh" paused INT -

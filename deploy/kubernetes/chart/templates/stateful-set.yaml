@@ -54,6 +54,8 @@ spec:
           image: {{ include "raft-namesrv.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args: [serve]
+          # Commands such as `backup FILE` write here.
+          workingDir: /var/lib/raft-namesrv
           env:
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }

@@ -93,7 +93,12 @@ impl Children {
         let spawn = || {
             self.network.open(slot)?;
             let log = File::options().create(true).append(true).open(self.log(node.id))?;
-            child::command(&self.program, None)?
+            let mut command = child::command(&self.program, None)?;
+            // Inside a pod, these describe the real node, and would lead the run's brokers to it.
+            for name in ["POD_NAME", "ADVERTISE_ADDRESS", "ADVERTISE_HTTP_ADDRESS", "ADOPT_FROM"] {
+                command.env_remove(format!("RAFT_NAMESRV_{name}"));
+            }
+            command
                 .args(["serve", "-DhttpTrustLoopback=true", "-DenableControllerInNamesrv=true", "--data"])
                 .arg(self.data_of(node.id))
                 .arg(format!("--node-id={}", node.id))

@@ -7,7 +7,7 @@ use super::history::{FORMAT, Record, Run, SECOND};
 use super::monitor::Monitor;
 use super::nemesis::{Kind, Nemesis};
 use super::recorder::Recorder;
-use super::workload::{BROKER_TIMEOUT, NAMESPACE, Workload};
+use super::workload::{BROKER_TIMEOUT, NAMESPACE, Workload, count_controllers};
 use crate::cli::client::Client;
 use crate::cli::dev::stop_signal;
 use crate::cli::{Failure, http, output};
@@ -204,7 +204,11 @@ impl Experiment<'_> {
             self.target.apply(Action::Start, slot).await.map_err(Failure::refused)?;
         }
         let deadline = Instant::now() + BOOT_WAIT;
-        while monitor.healthy_leader(0).is_none() && !self.stop.is_cancelled() {
+        let addresses = self.target.addresses();
+        // The controller starts a commit after the nodes are ready, when the cluster version rises.
+        while (monitor.healthy_leader(0).is_none() || count_controllers(&addresses).await < addresses.len())
+            && !self.stop.is_cancelled()
+        {
             if self.target.reap() || Instant::now() > deadline {
                 let logs = self.directory.display();
                 return Err(Failure::refused(format!(

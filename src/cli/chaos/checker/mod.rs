@@ -72,7 +72,13 @@ pub(super) fn check(history: &History) -> Verdict {
     }
     // The command's own nodes are always controllers.
     if history.run.attached && history.controller_replies.is_empty() {
-        omissions.push("Not checked: the controller, which did not answer".to_owned());
+        // Those routes are looked up only if a node was a controller.
+        let why = if history.controlled_routes.is_empty() {
+            "no node acted as one; enableControllerInNamesrv switches it on"
+        } else {
+            "it did not answer the run's brokers"
+        };
+        omissions.push(format!("Not checked: the controller, because {why}"));
     } else {
         rules.extend([
             ("an epoch has one master", controller::one_master(history)),

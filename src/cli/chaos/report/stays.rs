@@ -26,6 +26,12 @@ fn describe(history: &History, stay: &Stay<'_>) -> [String; 4] {
             format!("If a fault hides that its connections closed, its timeout of {timeout} s removes it."),
         )
     };
+    let calm = stay.calm_seconds(history);
+    let (judgment, result) = match calm {
+        ..DOUBT_SECONDS => ("within", ""),
+        DOUBT_SECONDS..VIOLATION_SECONDS => ("not within", ", which makes the run inconclusive"),
+        _ => ("far beyond", ", which is a violation"),
+    };
     [
         format!(
             "A broker that {how} at {:.1} s stayed in the routes for {:.1} s.",
@@ -37,10 +43,7 @@ fn describe(history: &History, stay: &Stay<'_>) -> [String; 4] {
             "    Each new leader or lost node can restart that timeout. Meanwhile: {}.",
             delays(history, from, to)
         ),
-        format!(
-            "    Longest undisturbed part: {} s. From {DOUBT_SECONDS} s a run is inconclusive, and from {VIOLATION_SECONDS} s it has a violation.",
-            stay.calm_seconds(history)
-        ),
+        format!("    Longest undisturbed part: {calm} s, {judgment} the limit of {DOUBT_SECONDS} s{result}."),
     ]
 }
 

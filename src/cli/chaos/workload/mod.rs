@@ -55,8 +55,7 @@ impl Workload {
         recorder: Arc<Recorder>,
         is_attached: bool,
     ) -> Result<Self, Failure> {
-        let has_controller = join_all(addresses.iter().map(|address| is_controller(address))).await;
-        let has_controller = has_controller.into_iter().any(|answer| answer.unwrap_or(false));
+        let has_controller = !is_attached || count_controllers(&addresses).await > 0;
         let context = Arc::new(RunContext::new(name, addresses, recorder, is_attached));
         let keys = Arc::<Keys>::default();
         let mut random = StdRng::seed_from_u64(!seed);
@@ -173,9 +172,30 @@ impl Workload {
     }
 }
 
+/// Returns how many of the nodes answer as a controller.
+pub(super) async fn count_controllers(addresses: &[String]) -> usize {
+    let answers = join_all(addresses.iter().map(|address| is_controller(address))).await;
+    answers.iter().filter(|answer| matches!(answer, Ok(true))).count()
+}
+
 async fn look_up(mut session: Session, linearizable: bool, period: Duration) {
     loop {
         let op = session.call(Request::Lookup { linearizable }).await;
         sleep(if op.is_ok() { period } else { POLL_PERIOD }).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn own_nodes_get_controlled_brokers_even_if_they_do_not_answer_at_first() {
+        for is_attached in [false, true] {
+            let dir = tempfile::tempdir().unwrap();
+            let recorder = Arc::new(Recorder::create(&dir.path().join("history")).unwrap());
+            let started = Workload::start("t".into(), vec!["127.0.0.1:1".into()], 1, recorder, is_attached);
+            assert_eq!(started.await.unwrap().controlled.is_some(), !is_attached);
+        }
     }
 }

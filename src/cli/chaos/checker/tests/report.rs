@@ -43,7 +43,7 @@ fn hung_broker_is_blamed_on_its_timeout_and_not_on_the_fault_before_it() {
     assert_has(&page, "hung at 0.5 s stayed in the routes for 26.5 s");
     assert_has(&page, "only its timeout of 10 s");
     assert_has(&page, "Meanwhile: 2 new leaders, kill-all, &lt;pause&gt;.\n");
-    assert_has(&page, "Longest undisturbed part: 9 s. From 20 s a run is inconclusive");
+    assert_has(&page, "Longest undisturbed part: 9 s, within the limit of 20 s.");
 }
 
 #[test]
@@ -61,4 +61,17 @@ fn final_checks_are_marked_if_the_run_reached_them() {
     assert_has(&finished, "<title>final checks, from 45.0 s</title>");
     assert_has(&finished, "so throughput falls");
     assert!(!page(false, 2, &[]).contains("final checks"));
+}
+
+#[test]
+fn stay_is_called_a_violation_only_if_it_is_one() {
+    assert_has(&page(true, 39, &[]), "which makes the run inconclusive");
+    assert!(!page(true, 39, &[]).contains("a violation"));
+}
+
+#[test]
+fn controller_that_is_off_is_not_called_silent() {
+    let mut history = history([]);
+    history.run.attached = true;
+    assert_has(&check(&history).omissions.concat(), "the controller, because no node acted as one");
 }

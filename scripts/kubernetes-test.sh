@@ -63,6 +63,8 @@ with_tag() {
 
 has_no_warning() { "$@" >"$work/notes" && ! grep WARNING "$work/notes"; }
 
+user_ids() { helm template "$@" --set backup.enabled=true | sed -nE 's/^ *(runAsUser|runAsGroup|fsGroup)://p' | xargs; }
+
 all_values_are_valid() { helm template other "$chart" --values tests/kubernetes/all-values.yaml | server_accepts -; }
 
 evict() {
@@ -117,7 +119,7 @@ start_daemon_with_image
 start_kubernetes
 check 'Kubernetes has the images' load_images
 end dockerd
-check '  volumes' make_volumes 10
+check '  volumes' make_volumes 13
 check '  and a machine' eventually 120 kubectl wait --for condition=Ready node/machine
 check '  that runs only restricted pods' kubectl label namespace default pod-security.kubernetes.io/{enforce,warn}=restricted
 go_on
@@ -131,6 +133,10 @@ for tag in 20261229=20261229 1.5=1.5 1.10=1.1 0123456=42798 "0=$version" "no=$ve
   check '    but with none in quotes' has_no_warning with_tag "'$written'"
   check '    and unchanged from --set' prints "raft-namesrv:$written\$" helm template "$chart" --set "image.tag=$written"
 done
+check 'the user can be left to the platform' prints '^$' user_ids "$chart" --set userId=
+check '  or changed' prints '^(1000660000 ?){6}$' user_ids "$chart" --values tests/kubernetes/all-values.yaml
+check '  and stays if the values of an earlier release lack it' prints '^(9876 ?){6}$' user_ids "$chart" --set userId=null
+check '  but is no name' exits 1 userId helm template "$chart" --set userId=root
 check 'the API server accepts the chart with all values set' all_values_are_valid
 check '  and the plain manifests' server_accepts "$manifests/raft-namesrv.yaml"
 check '  also those for backups' server_accepts "$manifests/backup.yaml"
@@ -234,4 +240,14 @@ check '  healthy' eventually 60 at 0 status
 
 check 'the chart uninstalls' helm uninstall raft-namesrv --cascade foreground --wait
 check '  and keeps the backups' prints '^Bound$' kubectl get persistentvolumeclaim/raft-namesrv-backup --output 'jsonpath={.status.phase}'
+
+check 'the volumes go' kubectl delete persistentvolumeclaim/data-raft-namesrv-{0,1,2} --timeout 120s
+check 'the chart installs with the default spread, and another user' helm install raft-namesrv "$chart" \
+  --set image.tag=latest,minReadySeconds=0,userId=1000660000
+check '  one pod runs' eventually 120 prints Running of_pods status.phase
+check '  and two find no machine' prints 'Pending.*Pending' of_pods status.phase
+check 'the spread is switched off' helm upgrade raft-namesrv "$chart" --reuse-values --set spreadOver=
+check '  and the pods are deleted' kubectl delete pods "$ours" --timeout 120s
+check '  all become ready' rolled_out
+check '  under that user' prints '^1000660000$' kubectl exec raft-namesrv-0 -- id -u
 summary

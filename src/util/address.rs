@@ -18,6 +18,12 @@ pub(crate) fn canonical(address: &str) -> String {
     parts.map_or_else(|| address.to_owned(), |(host, port)| format!("{}:{port}", canonical_host(host)))
 }
 
+/// Returns whether a `host:port` names loopback.
+pub(crate) fn is_loopback(address: &str) -> bool {
+    let host = canonical_host(address.rsplit_once(':').map_or(address, |(host, _)| host));
+    host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+}
+
 pub(crate) fn is_same(a: &str, b: &str) -> bool {
     a == b || a.contains(':') && b.contains(':') && canonical(a) == canonical(b)
 }

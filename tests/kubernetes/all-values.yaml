@@ -2,6 +2,7 @@
 replicas: 5
 imagePullSecrets: [{ name: registry }]
 settings: { stateBytesMax: 4294967296, orderMessageEnable: true, adoptFrom: "a:9876;b:9876", https: true, cacert: /etc/tls/ca.pem }
+userId: 1000660000
 tlsSecret: certificates
 storage: { className: fast }
 nodeSelector: { disk: ssd }

@@ -30,6 +30,10 @@ resources:
     cpu: 250m
     memory: 512Mi
 
+# The pods' user and group. "" leaves them to a platform that assigns its own, such as OpenShift.
+# Choose it at the first installation, because a node must own its data directory.
+userId: 9876
+
 # No two pods share a value of this node label. Empty: they may, as on a test cluster with one machine.
 spreadOver: kubernetes.io/hostname
 nodeSelector: {}

@@ -42,6 +42,7 @@ use crate::node::upstream::ENVIRONMENT_KEY;
 use crate::node::{AddedSettings, Listeners, NodeConfig, RunError};
 use crate::remoting::wire::Serialization;
 use crate::security::credentials::TlsMode;
+use crate::util::address::is_loopback;
 use crate::util::text;
 use address::{check_distinct, offset_port};
 use file::Property;
@@ -166,6 +167,7 @@ impl Config {
         check_timing(&config.node.timing)?;
         config.apply_remaining(file)?;
         config.warn_about_upstream();
+        config.warnings.extend(config.hidden_peer_port());
         Ok(config)
     }
 
@@ -206,6 +208,19 @@ impl Config {
             ("the peer port", self.peer_listen),
             ("the HTTP port", self.http_listen),
         ])
+    }
+
+    /// Only a warning, because a proxy may forward to loopback, or a name may resolve to it.
+    fn hidden_peer_port(&self) -> Option<String> {
+        let own = &self.node.members.iter().find(|member| member.id == self.node.node_id)?.address;
+        let listen = self.peer_listen;
+        (listen.ip().is_loopback() && !is_loopback(own)).then(|| {
+            format!(
+                "the peer port listens only on loopback ({listen}), but the members connect to {own}; \
+                 if they are on other hosts, set peerListen=0.0.0.0:{}",
+                listen.port()
+            )
+        })
     }
 
     fn apply_flags(&mut self, flags: Flags) {

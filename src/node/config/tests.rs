@@ -158,7 +158,7 @@ fn printed_settings_round_trip() {
     let defaults = shown(&config(Flags::default(), "").unwrap());
     let others = format!(
         "nodeId=2\nmembers=1=a:1,2=b:2\ndataDirectory=/var/d\nbindAddress=127.0.0.1\nlistenPort=1\n\
-         peerListen=127.0.0.2:2\nhttpListen=127.0.0.3:3\nserializeType=ROCKETMQ\nconfigBlackList=a;b\n\
+         peerListen=0.0.0.0:2\nhttpListen=127.0.0.3:3\nserializeType=ROCKETMQ\nconfigBlackList=a;b\n\
          readMode=linearizable\n{paths}serverChannelMaxIdleTimeSeconds=1\nconnectionsMax=1\n\
          requestsInFlightMax=1\nrequestsInFlightPerConnectionMax=1\nrequestsInFlightBytesMax=2000000\n\
          stateBytesMax=2000000\nincompleteFramesBytesMax=2000000\nparsedRegistrationsBytesMax=2000000\n\
@@ -256,5 +256,22 @@ fn port_of_javas_controller_causes_a_warning() {
     for text in ["controllerDLegerPeers=n0-a:9878", "jRaftControllerRPCAddr=a:9878"] {
         let warnings = config(Flags::default(), text).unwrap().warnings;
         assert!(warnings[0].contains("controllerAddr"), "{warnings:?}");
+    }
+}
+
+#[test]
+fn peer_port_on_loopback_gets_a_warning_if_the_members_expect_it_elsewhere() {
+    for (listen, host, warns) in [
+        ("peerListen=127.0.0.1:9976", "a.example", true),
+        ("peerListen=[::1]:9976", "[fd00::1]", true),
+        ("bindAddress=127.0.0.1", "10.0.0.1", true),
+        ("", "a.example", false),
+        ("peerListen=127.0.0.1:9976", "127.0.0.2", false),
+        ("peerListen=127.0.0.1:9976", "LocalHost.", false),
+        ("peerListen=[::1]:9976", "[::1]", false),
+    ] {
+        let text = format!("{listen}\nnodeId=1\nmembers=1={host}:9976,2={host}:9977");
+        let warnings = config(Flags::default(), &text).unwrap().warnings;
+        assert_eq!(warnings.concat().contains("peerListen"), warns, "{text}: {warnings:?}");
     }
 }

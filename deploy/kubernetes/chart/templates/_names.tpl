@@ -31,3 +31,8 @@ app.kubernetes.io/instance: {{ include "raft-namesrv.name" . }}-backup
 {{- $tag = kindIs "int64" $tag | ternary (toString $tag) $tag | default .Chart.AppVersion -}}
 {{ .Values.image.repository }}:{{ kindIs "string" $tag | ternary $tag (toJson $tag) }}
 {{- end }}
+
+{{/* An upgrade with --reuse-values from a chart without this value lacks it. */}}
+{{- define "raft-namesrv.userId" -}}
+{{- with hasKey .Values "userId" | ternary .Values.userId 9876 }}{{ int64 . }}{{ end -}}
+{{- end }}

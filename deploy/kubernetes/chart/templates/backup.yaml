@@ -47,9 +47,11 @@ spec:
           enableServiceLinks: false
           securityContext:
             runAsNonRoot: true
-            runAsUser: 9876
-            runAsGroup: 9876
-            fsGroup: 9876
+            {{- with include "raft-namesrv.userId" . }}
+            runAsUser: {{ . }}
+            runAsGroup: {{ . }}
+            fsGroup: {{ . }}
+            {{- end }}
             # Otherwise each mount would make the backups readable by the group.
             fsGroupChangePolicy: OnRootMismatch
             seccompProfile: { type: RuntimeDefault }

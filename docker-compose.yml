@@ -2,7 +2,6 @@
 # Clients and brokers on this machine: NAMESRV_ADDR='127.0.0.1:9876;127.0.0.1:9877;127.0.0.1:9878'. HTTP: 10076 to 10078.
 # Brokers in controller mode connect to --advertise-address. Change it if they run in containers or on other machines.
 # Commands that change the cluster run inside a container: `docker compose exec node1 raft-namesrv transfer`.
-# A real cluster has its nodes on three machines; each then needs its own service of this file, and the same secret.
 
 x-node: &node
   # Built once, by the service `secret`.

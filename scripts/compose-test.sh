@@ -184,6 +184,13 @@ check '  with what it missed' wait_until 5 value_at second 2 1 2 3
 check 'a change through the published port needs a token' prints 401 namesrv transfer --addr "$(address 1)"
 check '  and none inside a container' eventually 20 compose exec -T node1 raft-namesrv transfer
 
+containers_before=$(compose ps -q node1 node2 node3)
+sed -i '$a LABEL release=next' "$clone/Dockerfile"
+check 'a newer image is built' compose build
+check '  and one node is upgraded' compose up -d --no-deps --wait node1
+check '  alone' prints '^2$' grep -cxF "$containers_before" <(compose ps -q node1 node2 node3)
+check '  the cluster is healthy' compose exec -T node1 raft-namesrv status --nodes-only --wait 60s
+
 check 'backup writes a file inside a container' compose exec -T node1 raft-namesrv backup first.backup
 check '  which is copied out' compose cp node1:/tmp/first.backup "$work"
 check 'chaos runs there too' prints 'faults: 1$' compose exec -T node1 raft-namesrv chaos --faults kill-leader --rounds 1

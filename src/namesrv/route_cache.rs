@@ -82,6 +82,8 @@ pub(super) struct Lookup<'a, F> {
     pub(super) form: Form,
     pub(super) zone: Option<&'a str>,
     pub(super) extras: RouteExtras<'a>,
+    /// See [`super::suspensions::is_exempt`].
+    pub(super) is_exempt: bool,
     /// Encodes the fragment of an id. The result must depend only on the id's value, `form` and data that
     /// [`RouteInfo::brokers_version`] covers.
     pub(super) encode_fragment: F,
@@ -181,7 +183,7 @@ impl Shard {
     /// Returns the encoded route. It is kept whole only if it fits in `spare_bytes`.
     fn get(&mut self, lookup: &Lookup<'_, impl Fn(QueueDataId) -> Fragment>, spare_bytes: usize) -> Bytes {
         self.follow(lookup.table);
-        if !lookup.extras.is_empty() {
+        if !lookup.extras.is_empty() || lookup.is_exempt {
             return self.join(lookup);
         }
         let hash = self.slots.hasher().hash_one((lookup.ids, lookup.form, lookup.zone));
@@ -246,7 +248,7 @@ impl Shard {
             });
             if is_current {
                 let offers = visible.iter().map(|fragment| fragment.offer);
-                let is_diverted = diverts(lookup.extras.static_mappings.is_some(), offers);
+                let is_diverted = diverts(lookup.is_exempt, offers);
                 let parts: Vec<_> = visible.into_iter().map(|fragment| fragment.form(is_diverted)).collect();
                 return encode_route(&parts, lookup.extras, lookup.form.style);
             }

@@ -1,6 +1,6 @@
 //! When a route keeps producers away from a suspended master.
 
-use crate::remoting::protocol::body::RouteEntry;
+use crate::remoting::protocol::body::{ORDER_TOPIC_NAMESPACE, RouteEntry};
 use storage::RouteInfo;
 use storage::command::{Name, PERM_WRITE, QueueConfig};
 
@@ -27,12 +27,20 @@ impl Offer {
     }
 }
 
+/// Returns whether a topic is exempt from the current suspensions. Looks nothing up while there are none.
+///
+/// A static topic's queues exist only once, so none can stand in for another. An ordered topic's keys would move, and
+/// its gRPC consumers would take a queue with another permission for another queue.
+pub(crate) fn is_exempt(table: &RouteInfo, topic: &str) -> bool {
+    table.has_suspensions()
+        && (table.static_topic(topic).is_some() || table.kv(ORDER_TOPIC_NAMESPACE, topic).is_some())
+}
+
 /// Returns whether a route with these offers shows its last resorts without write permission.
 ///
-/// With no writable queue left, clients would fail until their next poll, however soon the master wakes. A static
-/// topic's queues exist only once, so none can stand in for another.
-pub(crate) fn diverts(is_static: bool, offers: impl IntoIterator<Item = Offer>) -> bool {
-    !is_static && offers.into_iter().any(|offer| offer == Offer::Writable)
+/// With no writable queue left, clients would fail until their next poll, however soon the master wakes.
+pub(crate) fn diverts(is_exempt: bool, offers: impl IntoIterator<Item = Offer>) -> bool {
+    !is_exempt && offers.into_iter().any(|offer| offer == Offer::Writable)
 }
 
 /// Removes the write permission of a last resort.
@@ -48,7 +56,7 @@ pub(crate) fn routed_queues<'a>(
     let row = table.topic_row(topic);
     let registered = move || row.into_iter().flat_map(|row| row.queues());
     let offers = registered().map(|(broker, queues)| Offer::of(table, broker, *queues));
-    let is_diverted = diverts(table.static_topic(topic).is_some(), offers);
+    let is_diverted = diverts(is_exempt(table, topic), offers);
     registered().map(move |(broker, queues)| {
         let served = table.served_queues(broker, *queues);
         match Offer::of(table, broker, *queues) {

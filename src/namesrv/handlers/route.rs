@@ -4,7 +4,7 @@
 use super::replies::not_ready;
 use super::{ReadContext, View};
 use crate::namesrv::route_cache::{Form, Fragment, Lookup, RouteCache};
-use crate::namesrv::suspensions::{Offer, closed, diverts};
+use crate::namesrv::suspensions::{Offer, closed, diverts, is_exempt};
 use crate::namesrv::zones::{Visibility, Zone};
 use crate::remoting::protocol::body::{ORDER_TOPIC_NAMESPACE, RouteEntry, RouteExtras, encode_route};
 use crate::remoting::protocol::{GetRoute, JsonStyle, Reply, remarks};
@@ -87,6 +87,7 @@ impl RouteCache {
             form,
             zone: ask.zone,
             extras: extras(table, topic),
+            is_exempt: is_exempt(table, topic),
             encode_fragment,
         };
         may_show_acting_master(topic).then(|| self.get(&lookup)).flatten().or_else(|| {
@@ -119,9 +120,7 @@ fn route_in(table: &RouteInfo, ask: &GetRoute<'_>, view: Option<View<'_>>) -> Op
         .filter(|entry| zone.as_ref().is_none_or(|zone| Visibility::of(entry).includes(zone)))
         .collect();
     let extras = extras(table, topic);
-    if table.has_suspensions()
-        && diverts(extras.static_mappings.is_some(), entries.iter().map(RouteEntry::offer))
-    {
+    if table.has_suspensions() && diverts(is_exempt(table, topic), entries.iter().map(RouteEntry::offer)) {
         for entry in entries.iter_mut().filter(|entry| entry.offer() == Offer::LastResort) {
             entry.queues = closed(entry.queues);
         }
@@ -138,7 +137,7 @@ fn style_of(ask: &GetRoute<'_>) -> JsonStyle {
 /// have identical routes if their queues are equal.
 #[must_use]
 pub fn route_follows_from_queues(table: &RouteInfo, topic: &str) -> bool {
-    may_show_acting_master(topic) && extras(table, topic).is_empty()
+    may_show_acting_master(topic) && extras(table, topic).is_empty() && !is_exempt(table, topic)
 }
 
 fn may_show_acting_master(topic: &str) -> bool {

@@ -327,6 +327,31 @@ fn static_topic_ignores_a_suspension() {
 }
 
 #[test]
+fn ordered_topic_ignores_a_suspension_for_as_long_as_it_is_declared() {
+    let (namespace, key) = (storage::route_info::ORDER_TOPIC_CONFIG, "t0");
+    let declare = PutKv { namespace: namespace.into(), key: key.into(), value: Some("b0:4;b1:4".into()) };
+    let enable = |on: &str| UpdateSettings { properties: vec![("orderMessageEnable".into(), on.into())] };
+    let withdraw = storage::command::DeleteKv { namespace: namespace.into(), key: key.into() };
+    let (cache, mut table) = (RouteCache::new(1 << 20), two_masters([]));
+    for (index, (change, expected)) in (10..).zip([
+        (suspend(0, true), [4, 6]),
+        (Change::PutKv(declare), [6, 6]),
+        (Change::UpdateSettings(enable("true")), [6, 6]),
+        (Change::UpdateSettings(enable("false")), [6, 6]),
+        (Change::DeleteKv(withdraw), [4, 6]),
+    ]) {
+        apply(&mut table, index, change);
+        assert_eq!([permissions(&table, "t0", None), permissions(&table, "t1", None)], [expected, [4, 6]]);
+        let listed = crate::namesrv::suspensions::routed_queues(&table, "t0");
+        assert_eq!(listed.map(|(_, queues, _)| i64::from(queues.perm)).collect::<Vec<_>>(), expected);
+        // Both have the same queues, and a route is kept whole from its second lookup on.
+        for topic in ["t0", "t0", "t1", "t1", "t0"] {
+            assert_eq!(all_routes(&cache, &table, topic), all_routes(&RouteCache::new(0), &table, topic));
+        }
+    }
+}
+
+#[test]
 fn routes_after_a_suspension_are_those_before_it() {
     let (cache, mut table) = (RouteCache::new(1 << 20), two_masters([]));
     let mut seen = Vec::new();

@@ -140,6 +140,54 @@ async fn a_lower_state_version_needs_a_newer_timestamp_or_a_new_process() {
     assert_eq!(members(&nodes).await, [(2, "a:1".into())]);
 }
 
+/// A 5.5.1 successor can copy the data version of a predecessor that wakes after the election.
+#[tokio::test(start_paused = true)]
+async fn lower_state_version_is_late_only_until_it_has_been_answered() {
+    for (queues, first_code) in [(16, 1), (4, 0)] {
+        let nodes = simulated::cluster(3).await;
+        let mut master = registered(&nodes, 0, &Broker { state_version: 2, ..at("a:1", 0) }).await;
+        let mut copied = Broker { state_version: 1, ..at("a:1", 0) };
+        copied.topics[0].1 = queues;
+        assert_eq!(master.ask(&copied.register()).await.code, first_code);
+        master.done(&copied.register()).await;
+        assert_eq!(topics(&nodes).await, [(queues, 6), (4, 6)]);
+        assert_eq!(master.done(&copied.query_data_version()).await.field("changed"), Some("false"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lower_state_version_stays_late_after_a_oneway_request_or_another_brokers_refusal() {
+    let nodes = simulated::cluster(1).await;
+    let mut shared = registered(&nodes, 0, &Broker { state_version: 2, ..at("a:1", 1) }).await;
+    shared.done(&Broker { state_version: 2, ..at("a:2", 2) }.register()).await;
+    assert_eq!(shared.ask(&at("a:2", 0).register()).await.code, 1);
+    shared.send(&at("a:1", 0).register().oneway()).await;
+    assert_eq!(shared.ask(&at("a:1", 0).register()).await.code, 1);
+    assert_eq!(members(&nodes).await, [(1, "a:1".into()), (2, "a:2".into())]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn request_that_is_repeated_after_its_refusal_is_not_late() {
+    let master = at("a:1", 0);
+    let deletion = request(code::DELETE_TOPIC_IN_NAMESRV, &[("topic", "b_t0")]);
+    for (overtaking, repeated) in [
+        (changed(&master, 0, 2).1, master.register()),
+        (Broker { state_version: 3, ..at("a:1", 1) }.register(), master.register()),
+        (with_queues(8), changed(&master, 1, 2).0.register()),
+        (deletion, master.register()),
+        (changed(&master, 0, 2).1, master.unregister()),
+        (with_queues(8), with_queues(2)),
+    ] {
+        let nodes = simulated::cluster(3).await;
+        let mut late = registered(&nodes, 0, &master).await;
+        let mut prompt = registered(&nodes, 1, &master).await;
+        prompt.done(&overtaking).await;
+        nodes::same_revision(&nodes).await;
+        assert_eq!(late.ask(&repeated).await.code, 1, "{repeated:?} after {overtaking:?}");
+        late.done(&repeated).await;
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_oneway_request_does_not_make_the_next_one_look_fresh() {
     let (nodes, master) = (simulated::cluster(3).await, at("a:1", 0));

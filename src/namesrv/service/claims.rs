@@ -12,7 +12,8 @@ pub(super) struct Claim {
     /// The write's sequence number on its connection.
     pub(super) number: u64,
     pub(super) id: i64,
-    pub(super) state_version: i64,
+    /// Absent once a later registration has been answered as late.
+    pub(super) state_version: Option<i64>,
     /// A revision at which the table matched the registration.
     pub(super) revision: u64,
     pub(super) digest: u128,
@@ -78,6 +79,14 @@ impl Claims {
             }
         } else if self.0.len() < BROKERS_PER_CONNECTION_MAX {
             self.0.insert(broker.clone(), entry(last_write));
+        }
+    }
+
+    /// Notes that the registration with this number is answered as late. What the broker sends after that is current,
+    /// even with a lower state version: a successor can copy its predecessor's.
+    pub(super) fn answer_late(&mut self, broker: &BrokerKey, number: u64) {
+        if let Some(entry) = self.0.get_mut(broker).filter(|entry| entry.claim.number < number) {
+            entry.claim.state_version = None;
         }
     }
 

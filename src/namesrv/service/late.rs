@@ -131,9 +131,9 @@ fn was_deleted(table: &RouteInfo, topic: &str, broker: &str, since: u64) -> bool
 /// Returns whether the table's registration for the same address may be newer.
 fn is_overtaken(sender: &Sender, key: &BrokerKey, sent: &Registration, own: &BrokerLiveInfo) -> bool {
     let claim = sender.claim(key);
-    // Within one broker process, a lower state version without a newer timestamp predates a role change. A
-    // new process uses a new connection, and may have an empty store.
-    let highest = claim.map(|claim| claim.state_version.min(own.data_version.state_version));
+    // Within one broker process, a lower state version without a newer timestamp may predate a role change.
+    // A new process uses a new connection, and may have an empty store.
+    let highest = claim.and_then(|claim| Some(claim.state_version?.min(own.data_version.state_version)));
     if highest.is_some_and(|highest| sent.data_version.state_version < highest)
         && sent.data_version.timestamp <= own.data_version.timestamp
     {

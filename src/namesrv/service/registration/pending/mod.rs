@@ -93,8 +93,8 @@ struct PendingRegistration {
 struct Conclusion {
     findings: Findings,
     tally: Option<Tally>,
-    /// The registration is late, but the table already contains all of it.
-    is_superseded: bool,
+    /// A late registration is still accepted if the table already contains all of it.
+    is_late: bool,
 }
 
 impl PendingRegistration {

@@ -41,7 +41,7 @@ impl PendingRegistration {
                 findings.lacks_topics = false;
                 self.received.remember_digest(&self.registrar, version, findings);
             }
-            self.conclusion = Conclusion { findings, tally, is_superseded: false };
+            self.conclusion = Conclusion { findings, tally, is_late: false };
             self.has_restored_topic |= findings.restores_topic;
             let is_drop_due = !unlisted.is_empty();
             let step = decide(
@@ -65,10 +65,11 @@ impl PendingRegistration {
                 }
                 Step::Confirm => return Ok(Verdict::Unchanged(version)),
                 Step::ConfirmSuperseded => {
-                    self.conclusion.is_superseded = true;
+                    self.conclusion.is_late = true;
                     return Ok(Verdict::Unchanged(version));
                 }
                 Step::RefuseLate => {
+                    self.conclusion.is_late = true;
                     self.registrar.counters.refused.add_one();
                     return Err(replies::of_failed_write(&refuse_late(&self.sender)));
                 }

@@ -27,7 +27,7 @@ impl PendingRegistration {
         }
         self.registrar.conflicts.accepted(self.received.key());
         let table = self.registrar.table();
-        if let Some(live) = table.live(self.received.key()).filter(|_| !self.conclusion.is_superseded) {
+        if let Some(live) = table.live(self.received.key()).filter(|_| !self.conclusion.is_late) {
             self.record_claim(live, revision);
         }
         let reply = charged(broker::registered(&table, self.received.key()), &self.registrar.budgets);
@@ -42,7 +42,7 @@ impl PendingRegistration {
         let is_whole = findings.lists_all || self.sender.claim(key).is_some_and(|last| last.digest == digest);
         let is_settled = (is_whole && !findings.leave_doubt() && !self.has_restored_topic)
             || (Bug::SecondTableIsIgnored.is_on() && findings.mismatch.is_some() && self.was_settled);
-        let state_version = live.data_version.state_version;
+        let state_version = Some(live.data_version.state_version);
         let claim =
             Claim { number: self.sender.number, id: live.id, state_version, revision, digest, is_settled };
         // Release the old tally's charge first.
@@ -90,6 +90,9 @@ impl PendingRegistration {
     /// Every registration ends here.
     pub(super) fn finish(self, reply: Reply) -> Progress {
         self.registrar.proposer.record_answer(&self.sender);
+        if self.conclusion.is_late && !self.sender.is_oneway {
+            self.sender.session.claims().answer_late(self.received.key(), self.sender.number);
+        }
         let unknown = self.unknown.filter(|_| reply.code != result::SUCCESS);
         Progress::Done(unknown.map_or(reply, |error| replies::of_failed_write(&error)))
     }

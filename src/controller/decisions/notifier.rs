@@ -1,8 +1,8 @@
 //! Decides which brokers to tell about an election (code 1008), as a pure state machine.
 //!
-//! A notice is oneway, so it is repeated until the broker shows the new epoch. The order matters. A deposed
-//! master must stop accepting messages before its successor stops copying them. And a slave that connects
-//! before the new master is ready backs off for 5 s.
+//! A notice is oneway, so it is repeated until the broker shows the new epoch or has registered. The order
+//! matters. A deposed master must stop accepting messages before its successor stops copying them. And a slave
+//! that connects before the new master is ready backs off for 5 s.
 
 use super::observed::Observed;
 use super::replies;
@@ -81,7 +81,9 @@ impl Notifier {
             }
             let schedule =
                 announcement.sent.entry(id).or_insert(Schedule { first: now, next: now, delay: REPEAT_MIN });
-            if now >= schedule.next {
+            // It may never show the epoch, and its own polls make up for a lost notice.
+            let is_done = schedule.delay >= REPORT_AT && seen.has_registered_role(id);
+            if now >= schedule.next && !is_done {
                 if schedule.delay == REPORT_AT && !seen.has_taken_role(id) {
                     tracing::warn!(target: LOG_TARGET, broker = %seen.broker, id, "a running replica has ignored two notices of its role; check its log, its user and its TLS settings");
                 }

@@ -179,27 +179,35 @@ impl<'a> Observed<'a> {
         self.registrations().find_map(|(address, live)| (address == own).then_some(live))
     }
 
-    /// Returns whether a replica has registered in the current epoch. Heartbeats are no evidence: they go on while a
-    /// change of role hangs.
+    /// Returns whether a replica has shown that it has its role in the current epoch. Heartbeats are no evidence: they
+    /// go on while a change of role hangs.
     pub(in crate::controller) fn has_taken_role(&self, id: i64) -> bool {
-        match self.registration(id) {
-            Some(live) if registered_epoch(live) == 0 => {
-                self.group.notes.elected.is_none_or(|elected| live.incarnation.index > elected.revision)
-            }
-            Some(live) => registered_epoch(live) >= self.group.master_epoch,
+        // Only a working master makes the set grow.
+        self.group.master == Some(id) && self.group.sync_state_set.len() > 1
+            || self.has_registered_role(id)
             // If no replica is in the routes, the brokers may use other nameservers.
-            None => self.registrations().next().is_none(),
-        }
+            || self.registrations().next().is_none()
+    }
+
+    /// Returns whether a replica has registered since the election. The tables then refuse any role but its own.
+    pub(super) fn has_registered_role(&self, id: i64) -> bool {
+        let Some(live) = self.registration(id) else { return false };
+        let (epoch, at) = (registered_epoch(live), live.incarnation.index);
+        // The winner may have registered as a slave between the decision and its promotion.
+        let is_promoted = live.id == MASTER_ID && at < self.table.master_since(self.broker);
+        epoch >= self.group.master_epoch
+            || match self.group.notes.elected {
+                Some(elected) => at > elected.revision && !is_promoted,
+                // An adopted or imported master had its role already.
+                None => epoch == 0 || self.table.keeps_group_notes(),
+            }
     }
 
     /// Returns whether the last winner should have registered as the master by now, and has not.
     pub(in crate::controller) fn is_winner_overdue(&self, unix_ms: u64) -> bool {
         let group = &*self.group;
         let Some((master, elected)) = group.master.zip(group.notes.elected) else { return false };
-        // Only a working master makes the set grow.
-        group.sync_state_set.len() == 1
-            && unix_ms >= elected.unix_ms.saturating_add(ROLE_TAKEN_WITHIN_MS)
-            && !self.has_taken_role(master)
+        unix_ms >= elected.unix_ms.saturating_add(ROLE_TAKEN_WITHIN_MS) && !self.has_taken_role(master)
     }
 
     /// Returns the highest master epoch that a replica has shown, by registration or by heartbeat.
@@ -242,6 +250,9 @@ impl<'a> Observed<'a> {
 }
 
 /// Returns the master epoch that a broker registered with: its `stateVersion`, which is 0 outside controller mode.
+///
+/// It is only a lower bound. Some brokers reset it with every topic change, and a successor can copy that of a
+/// predecessor that wakes after the election.
 pub(super) fn registered_epoch(live: &BrokerLiveInfo) -> i32 {
     i32::try_from(live.data_version.state_version).unwrap_or(0)
 }

@@ -159,14 +159,15 @@ fn keep_running_master(seen: &Observed<'_>, unix_ms: u64) -> Option<Update> {
     let heartbeats = seen.running_sightings().map(|sighting| &sighting.heartbeat);
     let heartbeat = heartbeats.filter(|h| h.address == *address).max_by_key(|h| h.epoch)?;
     let id = heartbeat.id;
-    let master_epoch = match (registered_epoch(live), seen.group.phase) {
-        // These phases ignore a registration that contradicts them, so this broker may have become a slave since.
-        (0, GroupPhase::Active | GroupPhase::Imported) => return None,
-        // Some brokers reset `stateVersion` with every topic change. Heartbeats can miss the epochs of an idle group.
-        (0, _) if seen.group.master == Some(id) => heartbeat.epoch.max(seen.group.master_epoch),
-        (0, _) => heartbeat.epoch,
-        (registered, _) => registered,
-    };
+    // These phases ignore a registration that contradicts them, so this broker may have become a slave since.
+    if matches!(seen.group.phase, GroupPhase::Active | GroupPhase::Imported)
+        && registered_epoch(live) <= seen.group.master_epoch
+    {
+        return None;
+    }
+    // Each is a lower bound. Heartbeats can miss the epochs of an idle group.
+    let recorded = if seen.group.master == Some(id) { seen.group.master_epoch } else { 0 };
+    let master_epoch = registered_epoch(live).max(heartbeat.epoch).max(recorded);
     if master_epoch < seen.highest_shown_epoch().max(1) {
         return None;
     }

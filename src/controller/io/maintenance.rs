@@ -132,12 +132,9 @@ fn is_down(seen: &Observed<'_>, id: i64) -> bool {
 /// Checks that the group accepts messages without a replica. Returns the master that it would have.
 fn spare(seen: &Observed<'_>, id: i64, needed_in_sync: &BTreeMap<i64, usize>) -> Result<i64, String> {
     let group = &*seen.group;
-    // Only a working master makes the set grow. It can register an earlier epoch all the same, if it has copied the data
-    // version of a hung predecessor that woke after the election.
-    let has_role = |master| group.sync_state_set.len() > 1 || seen.has_taken_role(master);
-    let has_master = group
-        .master
-        .is_some_and(|master| seen.is_alive(master) && seen.is_responsive(master) && has_role(master));
+    let has_master = group.master.is_some_and(|master| {
+        seen.is_alive(master) && seen.is_responsive(master) && seen.has_taken_role(master)
+    });
     if !has_master || group.phase != GroupPhase::Active || seen.is_outdated() {
         return Err("the group has no working master".to_owned());
     }

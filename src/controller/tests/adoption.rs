@@ -51,3 +51,18 @@ fn first_election_after_an_adoption_skips_epochs() {
         assert_eq!(group.master_epoch, expected);
     }
 }
+
+#[test]
+fn master_that_registers_its_predecessors_epoch_is_adopted_with_its_own() {
+    let adopt = |registered, [first, second]: [i32; 2]| {
+        let phase = GroupPhase::Restored { revision: 9 };
+        let mut fleet = Fleet::new(1, &ControlledGroup { phase, master_epoch: 3, ..three() });
+        fleet.route("c", registered, 0, 2);
+        let sightings = [in_epoch(1, first), in_epoch(2, second)];
+        Some(fleet.apply(&sightings, |seen| recovery::adopt_master(seen, 0))?.group.master_epoch)
+    };
+    assert_eq!(adopt(1, [3, 3]), Some(3));
+    assert_eq!(adopt(1, [2, 2]), Some(3), "an idle group shows an earlier epoch");
+    assert_eq!(adopt(2, [4, 4]), Some(4), "it was elected after the backup");
+    assert_eq!(adopt(1, [3, 4]), None, "it has been deposed");
+}

@@ -2,7 +2,7 @@
 
 use super::{Fleet, in_epoch, three};
 use crate::controller::reports::alerts::Troubles;
-use storage::controller::{ControlledGroup, Decided};
+use storage::controller::{ControlledGroup, Decided, GroupChange};
 use tokio::time::Instant;
 
 #[test]
@@ -20,10 +20,38 @@ fn winner_that_does_not_register_as_master_is_reported() {
         );
         has_alert
     };
-    assert!(is_reported(15_000, 50, (1, 0, 1)));
-    assert!(!is_reported(14_999, 50, (1, 0, 1)));
+    assert!(is_reported(15_000, 500, (1, 0, 1)));
+    assert!(!is_reported(14_999, 500, (1, 0, 1)));
+    assert!(!is_reported(15_000, 50, (1, 0, 1)), "it has copied its predecessor's data version");
     assert!(!is_reported(15_000, 50, (1, 0, 2)));
     assert!(is_reported(15_000, 50, (2, 2, 2)), "only a slave is in the routes");
     assert!(is_reported(15_000, 500, (1, 0, 0)), "RocksDB, registered before the election");
     assert!(!is_reported(15_000, 50, (1, 0, 0)), "RocksDB, registered since");
+}
+
+#[test]
+fn slaves_registration_just_before_its_election_is_not_that_of_a_master() {
+    let mut fleet = Fleet::new(1, &three());
+    fleet.route("c", 1, 0, 1);
+    fleet.route("c", 2, 2, 1);
+    let mut group =
+        ControlledGroup { master: Some(2), master_epoch: 2, sync_state_set: [2].into(), ..three() };
+    group.notes.elected = Some(Decided { revision: 101, unix_ms: 0 });
+    fleet.update(0, group, GroupChange::Confirmed { id: 2, master_epoch: 2 });
+    assert_eq!(fleet.problem(15_000, &[in_epoch(2, 2)]).as_deref(), Some("role-not-taken"));
+}
+
+#[test]
+fn notices_end_for_replicas_that_have_registered_an_old_epoch_since_the_election() {
+    for (revision, expected) in [(50, ""), (500, "b1 b2")] {
+        let mut group = ControlledGroup { master_epoch: 2, sync_state_set: [1].into(), ..three() };
+        group.notes.elected = Some(Decided { revision, unix_ms: 0 });
+        let mut fleet = Fleet::new(1, &group);
+        fleet.route("c", 1, 0, 1);
+        fleet.route("c", 2, 2, 1);
+        // The heartbeats of an idle group keep the old epoch too.
+        let sent =
+            [0, 1, 2, 3].map(|minute| fleet.notify(minute * 60_000, &[in_epoch(1, 1), in_epoch(2, 1)]));
+        assert_eq!([&sent[1], &sent[3]], ["b1 b2", expected]);
+    }
 }

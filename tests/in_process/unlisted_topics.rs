@@ -56,6 +56,14 @@ async fn topic_stays_only_if_the_next_send_would_recreate_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn unlisted_retry_topic_leaves_although_the_master_creates_topics() {
+    let nodes = simulated::cluster(1).await;
+    let mut connection = start(&nodes, &listing("%RETRY%g %RETRY%g_job TBW102 b lost", 1)).await;
+    six_rounds(&mut connection, &listing("%RETRY%g TBW102 b", 2)).await;
+    assert_eq!(routed(&nodes).await, "%RETRY%g TBW102 b lost");
+}
+
+#[tokio::test(start_paused = true)]
 async fn kept_topic_costs_no_log_entry_and_no_parsing() {
     let nodes = simulated::cluster(3).await;
     let _old = start(&nodes, &listing("TBW102 b lost", 9)).await;

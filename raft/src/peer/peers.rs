@@ -199,10 +199,12 @@ impl Peers {
         self.peers.lock().get(&id).map_or(Duration::ZERO, |peer| peer.latency.round_trip())
     }
 
-    /// Heartbeat round-trip times per peer.
+    /// Heartbeat round-trip times per member. A late message to a removed one brings its entry back.
     pub(crate) fn round_trips(&self) -> Vec<(NodeId, Arc<Histogram>)> {
+        let members = self.dialer.local().members.load();
         let peers = self.peers.lock();
-        peers.values().map(|peer| (peer.id, Arc::clone(&peer.round_trips))).collect()
+        let current = peers.values().filter(|peer| members.contact(peer.id).is_some());
+        current.map(|peer| (peer.id, Arc::clone(&peer.round_trips))).collect()
     }
 
     /// Drops a removed member, which closes its connections.

@@ -56,6 +56,9 @@ async fn learner_is_added_promoted_and_removed() {
     cluster.node(asked_at).change_members(MemberChange::Remove(new), in_secs(10)).await.unwrap();
     assert_eq!(cluster.node(leader).status().members.len(), 3);
     eventually("it knows that it was removed", || cluster.node(new).status().phase == Phase::Removed).await;
+    // A task that began before the removal may still address the node.
+    drop(cluster.node(leader).message(new, 0, bytes::Bytes::new(), in_secs(1)).await);
+    assert!(cluster.node(leader).round_trips().iter().all(|(id, _)| *id != new));
     let term = cluster.node(leader).leadership().borrow().term;
     cluster.kill(new);
     cluster.start(new).await;

@@ -79,10 +79,11 @@ fn doubt(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
     let own = seen.assured_log(id)?.max_offset;
     let is_member = |other: i64| group.sync_state_set.contains(&other);
     // An outsider matters if no other member can vouch for the log, or if there is no log at all.
-    let others =
-        group.replicas.keys().copied().filter(|other| {
-            *other != id && (is_member(*other) || group.sync_state_set.len() == 1 || own <= 0)
-        });
+    let others = group.replicas.keys().copied().filter(|other| {
+        *other != id
+            && (is_member(*other)
+                || (group.sync_state_set.len() == 1 || own <= 0) && !is_replaced(seen, *other))
+    });
     // Losing the master started the current epoch. A longer log of an earlier master may be an unacknowledged tail.
     let last_epoch = group.notes.adopted_epoch.unwrap_or(group.master_epoch - 1);
     let counts = |h: &&Heartbeat| {
@@ -92,6 +93,14 @@ fn doubt(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
         others.clone().filter_map(|other| seen.returned(other)).filter(counts).max_by_key(|h| h.max_offset);
     let longer = longest.map(|h| Doubt::LongerLog(h.id));
     longer.or_else(|| others.clone().find(|other| seen.returned(*other).is_none()).map(Doubt::Missing))
+}
+
+/// Returns whether a newer id has returned at a replica's address, as after the replacement of its disk.
+fn is_replaced(seen: &Observed<'_>, id: i64) -> bool {
+    let group = &*seen.group;
+    let mut successors =
+        group.replicas.keys().filter(|other| **other > id && group.address(**other) == group.address(id));
+    seen.returned(id).is_none() && successors.any(|other| seen.returned(*other).is_some())
 }
 
 /// Returns whether a member's log is empty, or may be shorter than the winner's was at the last election.

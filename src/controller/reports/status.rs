@@ -103,7 +103,8 @@ impl GroupStatus {
             sync_state_set_epoch: group.set_epoch,
             replicas: replicas.collect(),
             maintenance: maintenance(seen),
-            problem: problem(seen, unix_ms).map(|(code, text)| Problem { code: code.to_owned(), text }),
+            problem: problem(seen, unix_ms)
+                .map(|(code, text)| Problem { code: code.to_owned(), text: text + &removal_advice(seen) }),
         }
     }
 }
@@ -127,6 +128,18 @@ fn maintenance(seen: &Observed<'_>) -> Vec<Maintenance> {
     pauses.into_iter().chain(seen.group.replicas.keys().flat_map(of_replica)).filter_map(describe).collect()
 }
 
+/// The controller keeps a group that was retired, and its problem with it.
+fn removal_advice(seen: &Observed<'_>) -> String {
+    let is_running = |id: &i64| seen.is_alive(*id) || seen.registration(*id).is_some();
+    if seen.group.is_absent() || seen.group.replicas.keys().any(is_running) {
+        return String::new();
+    }
+    format!(
+        ". If the group is gone for good, remove it with `mqadmin cleanBrokerMetadata -bn {}`",
+        seen.broker
+    )
+}
+
 fn problem(seen: &Observed<'_>, unix_ms: u64) -> Option<(&'static str, String)> {
     const FORCE: &str = "`controller elect --force` elects a running replica, which may lose messages";
     let group = &*seen.group;
@@ -139,7 +152,7 @@ fn problem(seen: &Observed<'_>, unix_ms: u64) -> Option<(&'static str, String)> 
         (GroupPhase::Restored { .. }, _) => (
             "restored",
             format!(
-                "the state was restored, and no master has registered since. If none is running, {FORCE}"
+                "the state was restored, and no master has been adopted since. If that lasts, {FORCE}"
             ),
         ),
         _ if group.is_absent() || seen.is_outdated() => (

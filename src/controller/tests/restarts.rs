@@ -198,3 +198,34 @@ fn master_with_an_intact_log_returns_long_after_its_election() {
         assert_eq!(fleet.elect(1, &[&[back(1, offset)], &outsiders[..]].concat()), expected, "at {offset}");
     }
 }
+
+#[test]
+fn id_outside_the_set_is_not_awaited_once_a_newer_one_has_returned_at_its_address() {
+    let elects = |set: &[i64], returned: Option<i64>| {
+        let mut group = ControlledGroup { sync_state_set: set.iter().copied().collect(), ..three() };
+        group.replicas.get_mut(&3).unwrap().address = address(2);
+        let mut sightings = vec![back(1, 100)];
+        sightings.extend(returned.map(|id| back(id, 100)));
+        sightings[1..].iter_mut().for_each(|sighting| sighting.heartbeat.address = address(2));
+        Fleet::new(1, &restart(group, &[1], &[])).elect(1, &sightings).is_some()
+    };
+    assert!(elects(&[1], Some(3)));
+    assert!(!elects(&[1], None));
+    assert!(!elects(&[1], Some(2)), "an old disk says nothing about the new one");
+    assert!(!elects(&[1, 2], Some(3)), "a member's disk may yet return");
+}
+
+#[test]
+fn advice_says_how_to_remove_a_replica_or_a_group_that_is_gone() {
+    let advice = |group: &ControlledGroup, sightings: &[Sighting]| {
+        Fleet::new(1, group).apply(sightings, |seen| GroupStatus::of(seen, 0)).problem.unwrap().text
+    };
+    let alone = ControlledGroup { sync_state_set: [1].into(), ..three() };
+    let waiting = advice(&restart(alone.clone(), &[1], &[]), &[back(1, 100), back(3, 100)]);
+    assert!(waiting.contains("cleanBrokerMetadata -bn g0 -b 2`"), "{waiting}");
+    for phase in [GroupPhase::Active, GroupPhase::Imported, GroupPhase::Restored { revision: 1 }] {
+        let group = ControlledGroup { phase, ..alone.clone() };
+        assert!(advice(&group, &[]).contains("cleanBrokerMetadata -bn g0`"), "{phase:?}");
+        assert!(!advice(&group, &[heard(2, 0)]).contains("cleanBrokerMetadata"), "{phase:?}");
+    }
+}

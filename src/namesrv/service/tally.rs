@@ -20,6 +20,8 @@ const ROUNDS_NEEDED: u32 = 3;
 /// A broker creates a topic on demand if this one has [`PERM_INHERIT`].
 const TEMPLATE_TOPIC: Name = Name::new_static("TBW102");
 const PERM_INHERIT: i32 = 1;
+/// A broker creates these topics for its consumers, without a route.
+const RETRY_PREFIX: &str = "%RETRY%";
 
 /// The topics that a master has listed in consecutive registrations on one connection.
 #[derive(Debug)]
@@ -85,7 +87,9 @@ impl Tally {
         if is_partial || table.cluster_version() < ClusterVersion::SEVENTH {
             return Count::default();
         }
-        let is_kept = |topic: &Name| self.creates_topics && !has_returned(table, topic, broker);
+        let is_kept = |topic: &Name| {
+            self.creates_topics && !topic.starts_with(RETRY_PREFIX) && !has_returned(table, topic, broker)
+        };
         let is_old = |topic: &Name, queues: QueueConfig| {
             self.suspects.binary_search(&queues_digest(topic, queues)).is_ok()
                 && table.last_deletion(topic).is_none_or(|at| at.index <= self.opened_at)

@@ -98,7 +98,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.peer }} takes over 50 ms for more than 1% of the heartbeats of {{ $labels.instance }}."
-          description: "Check the network between the two, and their processors."
+          description: "Check the network between the two, and their processors. For distant sites, raise the threshold of this rule."
 
       - alert: NamesrvLateTimers
         expr: |

@@ -28,6 +28,9 @@ pub(crate) struct FleetView {
     pub(crate) healthy: bool,
     /// The number of broker names, regardless of the query.
     pub(crate) broker_names: usize,
+    /// The number of processes that no running node has heard, if the leader says.
+    #[serde(default)]
+    pub(crate) unheard_brokers: Option<u64>,
     /// The broker names that the query selects.
     pub(crate) groups: Vec<GroupHealth>,
     pub(crate) unwritable_topics: TopicSample,
@@ -92,6 +95,7 @@ fn fleet(running: &RunningNode, table: &RouteInfo, seen: &Observations, query: &
         revision: table.revision().map(|id| id.index),
         healthy,
         broker_names,
+        unheard_brokers: seen.unheard,
         groups,
         unwritable_topics,
         stranded_zones: health::zones_stranded_now(table),

@@ -1214,6 +1214,7 @@ components:
         revision: {$ref: "#/components/schemas/Revision"}
         healthy: {type: boolean, description: "Whether no name has a mark other than `excluded`, and `unwritableTopics` is empty"}
         brokerNames: {type: integer, description: "The number of broker names, including those without a process"}
+        unheardBrokers: {type: [integer, "null"], description: "The number of processes that no running node has heard; null if no leader says"}
         groups: {type: array, items: {$ref: "#/components/schemas/BrokerGroup"}, description: "Sorted by name"}
         unwritableTopics: {$ref: "#/components/schemas/TopicSample", description: "The topics of class `user` that have no writable queue"}
         strandedZones:

@@ -274,6 +274,18 @@ impl Liveness {
         }
     }
 
+    /// Asks the leader how many brokers no running node has heard. Returns `None` if it does not say.
+    pub(crate) async fn unheard(&self, deadline: Instant) -> Option<u64> {
+        let Some(leader) = self.driver.with(|tracker| tracker.reporter.leader) else {
+            return self.driver.with(|tracker| tracker.unheard());
+        };
+        let node = self.driver.node.load_full()?;
+        match call(&node, leader, QUERY_CHANNEL, &Message::Unheard, deadline).await? {
+            Reply::Unheard(count) => Some(count),
+            _ => None,
+        }
+    }
+
     /// Returns the status of the other nodes, based on their reports. Empty except on the leader.
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeStatus> {

@@ -68,6 +68,11 @@ impl Leader {
         }
     }
 
+    /// Counts the brokers that are known only from the tables, once the nodes have reported.
+    pub(super) fn unheard(&self) -> Option<u64> {
+        self.decides.then(|| self.leases.iter().filter(|lease| lease.is_unheard()).count() as u64)
+    }
+
     /// Records that a node received a heartbeat `idle_ms` ago. Returns whether the broker has a lease.
     pub(super) fn heartbeat(&mut self, now: Now, node: NodeId, broker: &BrokerKey, idle_ms: u64) -> bool {
         let at = now.before(idle_ms);

@@ -41,6 +41,10 @@ pub(super) struct Lease {
 }
 
 impl Lease {
+    pub(super) fn is_unheard(&self) -> bool {
+        self.heartbeat.is_none()
+    }
+
     pub(super) fn idle_since(&self) -> Duration {
         self.heartbeat.unwrap_or(self.started)
     }

@@ -37,6 +37,8 @@ pub(super) enum Message {
     ReportWithFindings(Report, Findings),
     /// The sender asks the leader which brokers have stayed at a single node. Since cluster version 8.
     SoleSessions,
+    /// The sender asks the leader how many brokers no running node has heard. Releases before 0.1.2 refuse it.
+    Unheard,
 }
 
 impl Message {
@@ -78,6 +80,7 @@ pub(super) enum Reply {
     Held(Vec<BrokerKey>),
     SurveyWithLostLogs(Survey, Vec<bool>),
     SoleSessions(Vec<(BrokerKey, NodeId)>),
+    Unheard(u64),
 }
 
 /// One element of the ordered stream that a process sends to a leader.
@@ -260,6 +263,7 @@ mod tests {
             (Message::Ping, "010302"),
             (Message::IdleTimes, "010303"),
             (Message::SoleSessions, "010308"),
+            (Message::Unheard, "010309"),
         ];
         let mut wrong = String::new();
         for (message, golden) in cases {
@@ -280,6 +284,7 @@ mod tests {
             (Reply::Received, "010301"),
             (Reply::SoleSessions(vec![(broker.clone(), 2)]), "01030701016303613a3102"),
             (Reply::IdleTimes(vec![(broker, 250)]), "01030201016303613a31fa"),
+            (Reply::Unheard(2), "01030802"),
             (Reply::Refused, "010303"),
         ];
         for (reply, golden) in cases {
@@ -295,7 +300,7 @@ mod tests {
     #[test]
     fn invalid_bytes_and_first_format_messages_are_rejected() {
         assert!(decode::<Message>(&[]).is_err());
-        assert!(decode::<Message>(&[1, 3, 9]).is_err());
+        assert!(decode::<Message>(&[1, 3, 99]).is_err());
         assert!(decode::<Message>(&[2, 3, 2]).is_err(), "another format");
         assert!(decode::<Message>(&[1, 3, 2, 0]).is_err(), "trailing bytes");
         for first in 0..3 {

@@ -309,12 +309,13 @@ impl Tracker {
                 let flags = survey.lost_logs();
                 Reply::SurveyWithLostLogs(survey, flags)
             }
-            Message::IdleTimes | Message::Held | Message::SoleSessions
+            Message::IdleTimes | Message::Held | Message::SoleSessions | Message::Unheard
                 if self.leader.is_none() || table.is_none() =>
             {
                 Reply::Refused
             }
             Message::SoleSessions => Reply::SoleSessions(self.sole_sessions()),
+            Message::Unheard => self.unheard().map_or(Reply::Refused, Reply::Unheard),
             Message::Held => Reply::Held(self.held().cloned().collect()),
             Message::IdleTimes => Reply::IdleTimes(self.idle_times().into_iter().collect()),
         }
@@ -444,6 +445,10 @@ impl Tracker {
             Some(leader) => leader.leases.iter().map(|lease| idle(&lease.key, lease.idle_since())).collect(),
             None => self.sessions.iter().map(|(key, since)| idle(key, since)).collect(),
         }
+    }
+
+    pub(super) fn unheard(&self) -> Option<u64> {
+        self.leader.as_ref()?.unheard()
     }
 
     pub(super) fn other_nodes(&self) -> Vec<NodeStatus> {

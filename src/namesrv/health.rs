@@ -41,16 +41,19 @@ pub(crate) struct Observations {
     pub(crate) only_nodes: BTreeMap<BrokerKey, NodeId>,
     /// The brokers that exist twice, with their hosts, as this node sees them.
     pub(crate) twins: BTreeMap<BrokerKey, BTreeSet<IpAddr>>,
+    /// The number of brokers that no running node has heard.
+    pub(crate) unheard: Option<u64>,
 }
 
 impl Observations {
     pub(crate) async fn collect(liveness: &Liveness, deadline: Instant) -> Self {
-        let (idle_ms, held, only_nodes) = tokio::join!(
+        let (idle_ms, held, only_nodes, unheard) = tokio::join!(
             liveness.idle_times(deadline),
             liveness.held(deadline),
-            liveness.sole_sessions(deadline)
+            liveness.sole_sessions(deadline),
+            liveness.unheard(deadline)
         );
-        Self { idle_ms, held: held.map(BTreeSet::from_iter), only_nodes, twins: BTreeMap::new() }
+        Self { idle_ms, held: held.map(BTreeSet::from_iter), only_nodes, twins: BTreeMap::new(), unheard }
     }
 
     /// Returns the marks that say that a process may be dead.

@@ -91,6 +91,12 @@ fn describe(fleet: &FleetView) -> Vec<String> {
     if groups.len() > LISTED_MAX {
         lines.push(format!("  and {} more; see `raft-namesrv brokers`", groups.len() - LISTED_MAX));
     }
+    if let Some(unheard @ 1..) = fleet.unheard_brokers {
+        let brokers = counted(unheard as usize, "broker");
+        lines.push(format!(
+            "{brokers} in the routes that no running node has heard; a dead one leaves at its timeout"
+        ));
+    }
     let topics = &fleet.unwritable_topics;
     if topics.count > 0 {
         lines.push(format!("{} without a writable queue: {topics}", counted(topics.count, "topic")));

@@ -117,22 +117,40 @@ fn describe(contested: &Contested<'_>, a: &Rival<'_>, b: &Rival<'_>) -> Option<S
     }
 }
 
-/// A process has one host, and one connection to each node.
+/// A process has one host, and one connection to each node. A restart changes them too, but then the old ones never
+/// come back.
 fn are_two_processes(a: &Rival<'_>, b: &Rival<'_>) -> bool {
-    let [ours, theirs] = [a, b].map(Rival::connections);
-    let share_node = ours.iter().any(|(node, _)| theirs.iter().any(|(other, _)| node == other));
-    let hosts = |connections: &BTreeSet<(u64, SocketAddr)>| {
-        connections.iter().map(|(_, peer)| peer.ip()).collect::<BTreeSet<_>>()
-    };
-    ours.is_disjoint(&theirs) && (share_node || hosts(&ours).is_disjoint(&hosts(&theirs)))
+    let by_node = |node: u64| alternate(a, b, |(at, peer)| (at == node).then_some(peer));
+    let nodes: BTreeSet<u64> = a.connections().iter().map(|(node, _)| *node).collect();
+    a.connections().is_disjoint(&b.connections())
+        && (alternate(a, b, |(_, peer)| Some(peer.ip())) || nodes.into_iter().any(by_node))
+}
+
+/// Returns whether the rivals share no `source`, and one has won between two wins from the same source of the other.
+fn alternate<S: Ord>(a: &Rival<'_>, b: &Rival<'_>, source: impl Fn(Connection) -> Option<S>) -> bool {
+    let [ours, theirs] = [a, b].map(|rival| {
+        let mut spans = BTreeMap::new();
+        for (source, at) in rival.wins.iter().filter_map(|win| Some((source(connection(win)?)?, win.at))) {
+            let (first, last) = spans.entry(source).or_insert((at, at));
+            (*first, *last) = (at.min(*first), at.max(*last));
+        }
+        spans
+    });
+    ours.keys().all(|source| !theirs.contains_key(source))
+        && ours.values().any(|(first, last)| theirs.values().any(|(from, to)| from < last && first < to))
+}
+
+/// A node, and the address of its peer.
+type Connection = (u64, SocketAddr);
+
+fn connection(win: &AuditRecord) -> Option<Connection> {
+    // With users, the peer is `NAME@ADDRESS`.
+    Some((win.origin.node, win.origin.peer.rsplit('@').next()?.parse().ok()?))
 }
 
 impl Rival<'_> {
-    /// Returns the node and the peer address of each connection.
-    fn connections(&self) -> BTreeSet<(u64, SocketAddr)> {
-        // With users, the peer is `NAME@ADDRESS`.
-        let peer = |win: &AuditRecord| win.origin.peer.rsplit('@').next()?.parse().ok();
-        self.wins.iter().filter_map(|win| Some((win.origin.node, peer(win)?))).collect()
+    fn connections(&self) -> BTreeSet<Connection> {
+        self.wins.iter().filter_map(|win| connection(win)).collect()
     }
 
     fn name(&self) -> String {
@@ -192,6 +210,19 @@ mod tests {
             assert!(found.starts_with(expected), "{copy}: {found}");
             assert_eq!(conflicts(&swaps, ENDED_AFTER_MS), "", "{copy} was corrected");
             assert_eq!(conflicts(&swaps[..4], 0), "", "a change to {copy}, with a delayed request");
+        }
+    }
+
+    #[test]
+    fn process_that_restarts_or_reconnects_between_switchovers_is_no_conflict() {
+        for origins in [
+            ["1 10.0.0.1:1", "1 10.0.0.1:2", "2 10.0.0.1:3", "3 10.0.0.1:4"],
+            ["1 10.0.0.1:1", "1 10.0.0.1:2", "1 10.0.0.1:3", "1 10.0.0.1:4"],
+            // A pod behind a fixed address.
+            ["1 10.0.0.1:1", "1 10.0.0.2:1", "1 10.0.0.3:1", "1 10.0.0.4:1"],
+        ] {
+            let [b, c, d, e] = [0, 1, 2, 3].map(|n| format!("c a {} x:1 {}", 1 - n % 2, origins[n]));
+            assert_eq!(conflicts(&[A, &b, &c, &d, &e], 0), "", "{origins:?}");
         }
     }
 

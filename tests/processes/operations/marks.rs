@@ -268,3 +268,24 @@ fn brokers_with_a_copied_configuration_are_marked() {
         assert!(attempt(&node, "brokers").stderr.contains(expected));
     }
 }
+
+#[test]
+fn status_counts_the_brokers_that_no_running_node_has_heard() {
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = three_nodes(dir.path(), &[]);
+    let start =
+        |node: &Node, n: u8| Broker::master(node, &format!("b{n}"), &format!("10.0.0.{n}:1"), &["orders"]);
+    let _before = [1, 2].map(|n| start(&nodes[0], n));
+    until_broker_count(&nodes, 2);
+    let stopped: Vec<_> = nodes.into_iter().map(Node::kill).collect();
+    let nodes: Vec<_> = stopped.iter().map(|node| node.start_unready()).collect();
+    crate::process::all_ready(&nodes);
+    let says = |node, text| eventually(node, "status", |status| status.stdout.contains(text));
+    for node in &nodes {
+        says(node, "\n2 brokers in the routes that no running node has heard");
+    }
+    let _first = start(&nodes[0], 1);
+    says(&nodes[1], "\n1 broker in the routes");
+    let _second = start(&nodes[2], 2);
+    says(&nodes[1], "none marked\nhealthy");
+}

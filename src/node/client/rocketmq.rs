@@ -5,6 +5,7 @@ use crate::remoting::wire::{Decoder, RemotingCommand, Serialization, encode};
 use crate::security::credentials::tls;
 use crate::util::dns;
 use bytes::{Buf, BytesMut};
+use futures_util::FutureExt;
 use raft::BoxedStream;
 use std::io;
 use std::time::Duration;
@@ -115,6 +116,11 @@ impl Connection {
             }
             self.read().await?;
         }
+    }
+
+    /// Returns whether the other side is known to have closed the connection.
+    pub(crate) fn is_closed(&mut self) -> bool {
+        matches!(self.read().now_or_never(), Some(Err(_)))
     }
 
     async fn read(&mut self) -> Result<(), Error> {

@@ -33,6 +33,14 @@ struct Current {
     idle: Vec<(Connection, Instant)>,
 }
 
+impl Current {
+    fn take_idle(&mut self, address: &str) -> Option<Connection> {
+        // A close must not go unnoticed because lookups are rare.
+        self.idle.retain_mut(|(connection, since)| since.elapsed() < IDLE_MAX || connection.is_closed());
+        self.idle.pop_if(|_| self.address == address).map(|(connection, _)| connection)
+    }
+}
+
 pub(super) struct Connections {
     credentials: Arc<Credentials>,
     /// Each connection carries one lookup at a time, which also bounds the replies being received.
@@ -55,16 +63,22 @@ impl Connections {
         let _slot =
             timeout_at(deadline - TIME_TO_ANSWER, self.slots.acquire()).await.map_err(|_| Failure::Busy)?;
         let order = addresses.iter().cycle().skip(self.start_in(addresses));
-        let mut failure = Failure::Busy;
-        for (address, next) in order.clone().zip(order.skip(1)).take(addresses.len()) {
+        let (mut failure, mut untried) = (Failure::Busy, addresses.len());
+        for (address, next) in order.clone().zip(order.skip(1)) {
             let why = match timeout_at(deadline, self.ask_one(address, lookup)).await {
-                Ok(Ok(reply)) => return Ok(reply),
+                Ok(Ok(Some(reply))) => return Ok(reply),
+                // A stale node sends its clients away like this. It may also have restarted, so it gets the last turn.
+                Ok(Ok(None)) => {
+                    self.leave(address, next);
+                    continue;
+                }
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => "no answer in time".to_owned(),
             };
             self.leave(address, next);
             failure = Failure::At(address.clone(), why);
-            if Instant::now() + TIME_TO_ANSWER > deadline {
+            untried -= 1;
+            if untried == 0 || Instant::now() + TIME_TO_ANSWER > deadline {
                 break;
             }
         }
@@ -88,22 +102,17 @@ impl Connections {
         }
     }
 
-    async fn ask_one(&self, address: &str, lookup: &RemotingCommand) -> Result<Reply, Error> {
-        // A nameserver that has restarted has closed its idle connections, so their failure is not its own.
-        if let Some(idle) = self.take_idle(address)
-            && let Ok(response) = self.call(address, idle, lookup).await
-        {
-            return relayed(lookup, &response);
-        }
-        let identity = Identity::anonymous(self.credentials.notices.as_ref().map(|tls| tls.load_full()));
-        let connection = Connection::open(address, &identity).await?.of_node(UPSTREAM_REPLY_BYTES_MAX);
-        relayed(lookup, &self.call(address, connection, lookup).await?)
-    }
-
-    fn take_idle(&self, address: &str) -> Option<Connection> {
-        let mut current = self.current.lock();
-        current.idle.retain(|(_, since)| since.elapsed() < IDLE_MAX);
-        if current.address == address { current.idle.pop().map(|(connection, _)| connection) } else { None }
+    /// Returns `None` if the nameserver has closed the idle connection.
+    async fn ask_one(&self, address: &str, lookup: &RemotingCommand) -> Result<Option<Reply>, Error> {
+        let idle = self.current.lock().take_idle(address);
+        let response = if let Some(idle) = idle {
+            self.call(address, idle, lookup).await.ok()
+        } else {
+            let identity = Identity::anonymous(self.credentials.notices.as_ref().map(|tls| tls.load_full()));
+            let connection = Connection::open(address, &identity).await?.of_node(UPSTREAM_REPLY_BYTES_MAX);
+            Some(self.call(address, connection, lookup).await?)
+        };
+        response.map(|response| relayed(lookup, &response)).transpose()
     }
 
     /// Sends the lookup, and keeps the connection if it worked.
@@ -135,5 +144,27 @@ fn relayed(lookup: &RemotingCommand, response: &RemotingCommand) -> Result<Reply
             Ok(Reply::refused(result::TOPIC_NOT_EXIST, remarks::no_route(lookup.field("topic"))))
         }
         code => Err(format!("it answered with code {code}").into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::net::TcpListener;
+
+    #[tokio::test]
+    async fn old_connection_is_kept_only_to_show_that_it_was_closed() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        for is_closed in [false, true] {
+            let mut connection = Connection::open(&address, &Identity::default()).await.unwrap();
+            let accepted = listener.accept().await.unwrap();
+            if is_closed {
+                drop(accepted);
+                connection.receive_unless_success().await.unwrap_err();
+            }
+            let idle = vec![(connection, Instant::now() - IDLE_MAX)];
+            assert_eq!(Current { address: address.clone(), idle }.take_idle(&address).is_some(), is_closed);
+        }
     }
 }

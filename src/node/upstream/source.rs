@@ -80,11 +80,12 @@ impl AddressServer {
         format!("http://{}{}", self.address, self.path)
     }
 
-    /// Fetches the list, which is the first line of the page.
+    /// Fetches the list, which is the first line of the page that is not blank.
     pub(super) async fn fetch(&self) -> Result<Addresses, String> {
         let page = within(FETCH_TIMEOUT, self.page()).await?;
         let lines = text::lines(&page);
-        let first = lines.first().map(|line| line.text()).unwrap_or_default();
+        let first =
+            lines.iter().find(|line| !line.trimmed().is_empty()).map(|line| line.text()).unwrap_or_default();
         // The parser's message would quote the page.
         parse_list(&first).map_err(|_| "its first line is not HOST:PORT;…".to_owned())
     }

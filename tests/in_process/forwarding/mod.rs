@@ -133,13 +133,33 @@ async fn broken_upstream_gives_code_1_until_it_works_again() {
 }
 
 #[tokio::test]
-async fn closed_idle_connection_is_no_failure() {
-    let first = nameserver(Behavior::AnswersOnce(0, br#"{"from":"a"}"#.into())).await;
-    let second = nameserver(route("b")).await;
-    let (_node, mut client) = forwarding(&[(LIST, &format!("{};{}", first.address, second.address))]).await;
+async fn closed_idle_connection_leads_to_the_next_address_and_back_if_that_fails() {
+    for (other, expected) in [(route("b"), ["a", "b", "b"]), (Behavior::Closes, ["a"; 3])] {
+        let first = nameserver(Behavior::AnswersOnce(0, br#"{"from":"a"}"#.into())).await;
+        let second = nameserver(other).await;
+        let (_node, mut client) =
+            forwarding(&[(LIST, &format!("{};{}", first.address, second.address))]).await;
+        for name in expected {
+            assert_eq!(origin(&mut client).await, Ok(name.into()));
+        }
+    }
+}
+
+#[tokio::test]
+async fn closed_idle_connection_to_the_only_address_is_no_failure() {
+    let only = nameserver(Behavior::AnswersOnce(0, br#"{"from":"a"}"#.into())).await;
+    let (_node, mut client) = forwarding(&[(LIST, &only.address)]).await;
     for _ in 0..3 {
         assert_eq!(origin(&mut client).await, Ok("a".into()));
     }
+}
+
+#[tokio::test]
+async fn page_of_the_address_server_is_trimmed_first() {
+    let upstream = nameserver(route("a")).await;
+    let server = address_server(200, &format!("\r\n \t\n  {} \n\n", upstream.address)).await;
+    let (_node, mut client) = forwarding(&[("rocketmq.namesrv.domain", &server.address)]).await;
+    assert_eq!(origin(&mut client).await, Ok("a".into()));
 }
 
 #[tokio::test]

@@ -70,7 +70,8 @@ impl OldNameservers {
                 adoption.set_alert(Some(alert));
             } else {
                 let alert = format!(
-                    "this node gave up waiting after {seconds} s, and its routes may lack brokers; {missing}"
+                    "this node gave up waiting after {seconds} s, and its routes may lack brokers; {missing}. \
+                     If no running broker is missing, restart this node to end this alert"
                 );
                 adoption.set_alert(Some(alert.clone()));
                 if adoption.is_waiting() {

@@ -65,6 +65,19 @@ fn node_serves_with_an_alert_after_the_wait_times_out() {
 }
 
 #[test]
+fn alert_about_a_broker_that_never_comes_says_how_to_end_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let old = Node::start(&dir.path().join("old"), &[]);
+    let _retired = broker_at(&old, 1);
+    let node = Node::start(&dir.path().join("new"), &["--adopt-from", &old.at(), "-DadoptWaitSeconds=1"]);
+    all_ready(from_ref(&node));
+    until_status_says(&node, "restart this node");
+    let node = node.stop().start();
+    all_ready(from_ref(&node));
+    assert!(!get(&node.http(), "/api/v1/status").contains("10.0.0.1:10911"));
+}
+
+#[test]
 fn unreachable_or_empty_old_nameserver_does_not_end_the_wait() {
     let dir = tempfile::tempdir().unwrap();
     let restarted = Node::start(&dir.path().join("old"), &[]);

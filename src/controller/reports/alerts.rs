@@ -185,7 +185,10 @@ impl Summary {
         };
         let texts = [
             ("no living master", STATUS),
-            ("only the master is in sync, so no failover is possible", STATUS),
+            (
+                "only the master is in sync, so no failover is possible",
+                "See `raft-namesrv controller status`. `mqadmin cleanBrokerMetadata -b ID` removes a replica that is gone for good",
+            ),
             ("an unclean election in the last hour may have lost messages", "See `raft-namesrv why NAME`"),
             suspended,
             ("the controller refuses brokers", &refused_advice),
@@ -216,6 +219,12 @@ fn named(brokers: &[Name]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn group_that_was_reduced_to_its_master_is_told_how_to_end_the_alert() {
+        let alerts = Summary { single_copy: vec!["g".into()], ..Summary::default() }.alerts(|_, _| true);
+        assert!(alerts[0].text.contains("cleanBrokerMetadata -b ID"), "{alerts:?}");
+    }
 
     #[test]
     fn alerts_end_30_seconds_after_the_last_refused_or_ignored_request() {

@@ -30,6 +30,6 @@ find_compose_cluster() {
   network=$(docker inspect --format '{{.HostConfig.NetworkMode}}' "$running")
 }
 
-# run_container ARGUMENT...: `docker run` on $network. Docker would ask the host's DNS for the name of a node that is down,
-# which is slow, or finds a stranger.
-run_container() { docker run --network "$network" --dns 127.0.0.1 --no-healthcheck "$@"; }
+# run_container ARGUMENT...: `docker run` on $network. Docker asks the host's DNS for the name of a node that is down, which
+# takes 10 s on a host that is offline, and can find a stranger in a search domain.
+run_container() { docker run --network "$network" --dns-search . --dns-option timeout:1 --dns-option attempts:1 --no-healthcheck "$@"; }

@@ -58,6 +58,7 @@ check_scripts_with_docker() {
   check "${block[1]}" as_user "${block[1]}"
   check '  has killed a node of that cluster' has_event kill "$since"
   check "${block[2]}" exits 0 'node3:9876 .*the same as' as_user "${block[2]}"
+  check '  without a warning' test -z "$(as_user "${block[2]}" 2>&1 >/dev/null)"
   check "the manual's route reaches all nodes from inside one" exits 0 'node3:9876 .*the same as' \
     as_user "$(sed -n 's/^\$ \(docker compose exec .* route \)/\1/p' "$clone/docs/deployment.md")"
 

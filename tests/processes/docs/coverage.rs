@@ -72,7 +72,7 @@ fn shell_blocks_are_console_blocks() {
         for opening in fences.into_iter().step_by(2) {
             let is_console = lines[opening] == "```console" && lines[opening + 1].starts_with("$ ");
             assert!(
-                is_console || matches!(lines[opening], "```properties" | "```rust"),
+                is_console || matches!(lines[opening], "```properties" | "```rust" | "```yaml"),
                 "{page}:{}",
                 opening + 1
             );

@@ -33,6 +33,19 @@ pub async fn assemble(config: &NodeConfig, parts: Parts<impl ClientPort>) -> Res
     assembly::assemble(config, parts, machine).await
 }
 
+/// Returns a node's alerts without asking its liveness tracker, which would advance that clock and so change a
+/// simulated run. The guard's alert therefore follows the tables, and refused plain masters are left out.
+#[must_use]
+pub fn peek_alerts(running: &RunningNode) -> Vec<raft::Alert> {
+    let (table, mut alerts) = (running.node.table(), running.node.alerts());
+    let guard = |_| raft::Alert::new(&raft::AlertKey::EvictionGuard, "the guard is active".to_owned());
+    alerts.extend(table.eviction_guard().map(guard));
+    if running.node.is_current() {
+        alerts.extend(running.service.controller.recorded_summary(&table).alerts(|_, _| true));
+    }
+    alerts
+}
+
 /// Drains a node, as `POST /api/v1/drain` does.
 ///
 /// # Errors

@@ -149,15 +149,20 @@ impl Controller {
     /// Returns the groups that need attention.
     pub(crate) fn summary(&self) -> Summary {
         let table = self.node.table();
-        if !table.is_controller() {
-            return self.troubles.lock().summary_while_off(Instant::now());
-        }
-        let mut summary = self.troubles.lock().summary(&table, Instant::now(), self.runtime.unix_ms());
+        let mut summary = self.recorded_summary(&table);
         summary.plain.retain(|(broker, address)| self.is_plain_claimant(&table, broker, address));
         summary.refused.extend(summary.plain.iter().map(|(broker, _)| broker.clone()));
         summary.refused.sort_unstable();
         summary.refused.dedup();
         summary
+    }
+
+    /// The part of [`Self::summary`] that needs no look at the heartbeats.
+    pub(crate) fn recorded_summary(&self, table: &RouteInfo) -> Summary {
+        if !table.is_controller() {
+            return self.troubles.lock().summary_while_off(Instant::now());
+        }
+        self.troubles.lock().summary(table, Instant::now(), self.runtime.unix_ms())
     }
 
     /// Takes a master's registration that the tables have rejected. Returns a remark if they will keep doing so

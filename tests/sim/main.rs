@@ -32,6 +32,7 @@ mod record;
 mod remoting_client;
 mod roster;
 mod runbooks;
+mod trace;
 mod world;
 
 use controlled::has_controller;
@@ -44,8 +45,6 @@ use world::{Outcome, World};
 
 /// Number of seeds in a plain test run. CI runs more with `make sim`.
 const SEEDS: u64 = 4;
-/// Number of seeds that run in parallel.
-const THREADS: usize = 2;
 
 fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
@@ -81,14 +80,14 @@ fn run(seed: u64, verbose: bool, bug: Option<Bug>) -> Result<Outcome, String> {
     running.join().unwrap_or_else(|_| Err("the simulation thread panicked".into()))
 }
 
-/// Runs seeds in parallel, and fails after the last if any did.
+/// Runs seeds on all cores, and fails after the last if any did.
 fn run_all(seeds: impl Iterator<Item = u64> + Send, verbose: bool) -> Vec<Outcome> {
     let seeds = Mutex::new(seeds);
     let next = || seeds.lock().unwrap().next();
     let failed = Mutex::new(Vec::new());
     let done = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
-        for _ in 0..THREADS {
+        for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
             scope.spawn(|| {
                 while let Some(seed) = next() {
                     match run(seed, verbose, None) {

@@ -118,6 +118,12 @@ impl SimNode {
         process.host.on(|| running.node.alerts())
     }
 
+    /// Like [`Self::alerts`], with those about brokers.
+    pub(crate) fn all_alerts(&self) -> Vec<raft::Alert> {
+        let (Some(process), Some(running)) = (&self.process, self.running()) else { return Vec::new() };
+        process.host.on(|| test_kit::peek_alerts(&running))
+    }
+
     /// Returns the Raft status, measured with this host's clock.
     pub(crate) fn status(&self) -> Option<raft::Status> {
         let node = self.node()?;

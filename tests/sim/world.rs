@@ -27,6 +27,7 @@ use crate::reachability::Connectivity;
 use crate::record::Record;
 use crate::roster::Roster;
 use crate::runbooks::Task;
+use crate::trace::Trace;
 use raft::NodeId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -99,6 +100,7 @@ pub(crate) struct World {
     last_refusal_check: Moment,
     /// The time since which each node has been able to report to the leader.
     reporting_since: BTreeMap<NodeId, Moment>,
+    trace: Option<Trace>,
 }
 
 /// Statistics of a successful run.
@@ -212,6 +214,7 @@ impl World {
             refusals_count_from: now,
             last_refusal_check: now,
             reporting_since: BTreeMap::new(),
+            trace: verbose.then(Trace::start),
         }
     }
 
@@ -234,7 +237,10 @@ impl World {
         }
         let next = self.now + STEP;
         for node in &mut self.nodes {
-            node.run_until(next);
+            match &mut self.trace {
+                Some(trace) => trace.run_until(node, next),
+                None => node.run_until(next),
+            }
         }
         self.outside.run_until(next);
         self.now = next;

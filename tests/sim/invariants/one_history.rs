@@ -6,6 +6,10 @@ use std::collections::BTreeMap;
 use storage::RouteInfo;
 use storage::outcome::Event;
 
+/// The feed and the history are most of a table, and a wrong record stays in them. So they are checked only at every
+/// this many revisions.
+const RECORDS_CHECKED_EVERY: u64 = 32;
+
 #[derive(Default)]
 pub(crate) struct OneHistory {
     entries: BTreeMap<u64, (NodeId, u64, Vec<Event>)>,
@@ -32,6 +36,8 @@ impl OneHistory {
         if self.hashed.insert(node, id.index) == Some(id.index) {
             return Ok(());
         }
+        let shortened = (!id.index.is_multiple_of(RECORDS_CHECKED_EVERY)).then(|| table.without_records());
+        let table = shortened.as_ref().unwrap_or(table);
         table.check_invariants().map_err(|error| format!("tables of node {node} at {id}: {error}"))?;
         let hash = table.state_hash().total;
         let first = *self.hashes.entry(id.index).or_insert((node, id.term, hash));

@@ -2,7 +2,7 @@
 //!
 //! Time only counts while an established leader is running and has a majority. A lease is renewed when any
 //! node reads a heartbeat or a registration is applied. It is extended to at least the grace period when the
-//! leader changes, loses a node, or finds that one has restarted. A new leader grants the full timeout to a
+//! leader changes, loses or removes a node, or finds that one has restarted. A new leader grants the full timeout to a
 //! broker that no running node knows.
 
 use crate::host::Moment;
@@ -92,6 +92,10 @@ impl LeaseModel {
         }
         if !connectivity.is_running || !connectivity.healthy || !connectivity.has_majority {
             return;
+        }
+        let has_left = |node: &NodeId, _: &mut _| !reachability.roster.nodes.contains(node);
+        if self.peers.extract_if(.., has_left).any(|(_, (_, was_linked))| was_linked) {
+            self.extend(LOST_WITHIN);
         }
         for other in reachability.roster.nodes.iter().copied().filter(|other| *other != leader) {
             let process = reachability.connectivity(other).map_or(0, |(process, _)| process);

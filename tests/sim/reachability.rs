@@ -14,8 +14,8 @@ const MAJORITY_LOST_AFTER: Duration = Duration::from_secs(2);
 /// After a pause this long, a node does not trust a disconnect that predates it.
 const LONG_PAUSE: Duration = Duration::from_millis(3_200);
 
-/// What arrives this long after a pause did not queue during it. Just below the node's own 2 s.
-const BACKLOG_READ_WITHIN: Duration = Duration::from_millis(1_900);
+/// A close that a pause has caused is read within this time after it. Just below the node's own second.
+const OLD_CLOSE_WITHIN: Duration = Duration::from_millis(950);
 
 /// After this long without a majority, a node may have noticed the loss.
 const MAYBE_LOST_AFTER: Duration = Duration::from_millis(500);
@@ -69,19 +69,17 @@ impl Process {
 
     /// Returns false if the process certainly lost its majority or had a long pause since the remote end
     /// last sent. Isolation at startup does not count, because it had no majority to lose.
-    fn is_steady(&self, &Disconnect { last_sent, last_resent, at: to, .. }: &Disconnect) -> bool {
+    fn is_steady(&self, &Disconnect { last_sent, last_read, at: to, .. }: &Disconnect) -> bool {
         let longer = |intervals: &[(Moment, Moment)], than: Duration, from: Moment| {
             let before = |begin: &Moment| *begin <= self.started + SAMPLE_TOLERANCE;
             let mut later = intervals.iter().filter(|(begin, _)| !before(begin));
             later.any(|(begin, end)| *end > from && *end >= *begin + than && *begin + than < to)
         };
+        // A pause that ended by then was followed by a heartbeat, and not at once by the close.
+        let outlived = last_read.min(to.saturating_sub(OLD_CLOSE_WITHIN)) + SAMPLE_TOLERANCE;
         self.started <= last_sent
             && !longer(&self.isolated, MAJORITY_LOST_AFTER, last_sent)
-            && !longer(
-                &self.paused,
-                LONG_PAUSE,
-                last_sent.max(last_resent.saturating_sub(BACKLOG_READ_WITHIN)),
-            )
+            && !longer(&self.paused, LONG_PAUSE, last_sent.max(outlived))
     }
 
     fn distrusts_disconnects_until(&self) -> Moment {

@@ -13,8 +13,8 @@
 //! a long partition. A connection that a node closes itself, or that dies with a node, does not count. A
 //! disconnect of the broker's previous process does count: a node may notice it late, just as the only node
 //! connected to the new process is lost. A disconnect caused by the node's own fault does not count: the
-//! broker must have sent on that connection since the node last lost its majority or had a long pause. If a
-//! partition outlasts the pause and then delivers a heartbeat and the close, the partition is the cause.
+//! broker must have sent on that connection since the node last lost its majority or had a long pause. A pause
+//! is not the cause, though, if the node reads a heartbeat after it, and the connection lasts another second.
 //!
 //! Only an eviction removes a live broker on request: only a terminated process unregisters or has a successor. A
 //! broker is removed from its id at most once per role change.

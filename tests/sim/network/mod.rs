@@ -79,8 +79,8 @@ pub(crate) struct Disconnect {
     pub(crate) at: Moment,
     /// When the remote end last sent data over a working link.
     pub(crate) last_sent: Moment,
-    /// When the last data arrived that a partition had held back.
-    pub(crate) last_resent: Moment,
+    /// When the node last read data.
+    pub(crate) last_read: Moment,
 }
 
 struct Listener {
@@ -266,8 +266,8 @@ impl Inner {
     fn record_disconnect(&mut self, number: u64, now: Moment) {
         let Some(wire) = self.wires.get(&number) else { return };
         let (node, host_id) = wire.direction(ACCEPTED);
-        let disconnect =
-            Disconnect { node, at: now, last_sent: wire.last_sent(), last_resent: wire.last_resent };
+        let last_read = self.last_read.get(&(host_id, number)).copied().unwrap_or_default();
+        let disconnect = Disconnect { node, at: now, last_sent: wire.last_sent(), last_read };
         self.disconnects.entry((host_id, number)).or_insert(disconnect);
     }
 

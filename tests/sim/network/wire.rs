@@ -27,8 +27,6 @@ pub(crate) struct Wire {
     stalled: Option<Moment>,
     /// When the connecting end last sent data over a working link.
     last_sent: Moment,
-    /// When the last data arrived that a partition had held back from the accepting end.
-    pub(super) last_resent: Moment,
 }
 
 #[derive(Default)]
@@ -73,16 +71,7 @@ impl Wire {
         now: Moment,
     ) -> Self {
         let ends = user_timeout.map(|user_timeout| End { user_timeout, ..End::default() });
-        Self {
-            host_ids,
-            distance,
-            dice,
-            flows: Default::default(),
-            ends,
-            stalled: None,
-            last_sent: now,
-            last_resent: Moment::ZERO,
-        }
+        Self { host_ids, distance, dice, flows: Default::default(), ends, stalled: None, last_sent: now }
     }
 
     pub(super) fn last_sent(&self) -> Moment {
@@ -239,9 +228,6 @@ impl Wire {
                 let at = now + self.dice.ms(50, 450);
                 let flow = &mut self.flows[end];
                 flow.last = flow.last.max(at);
-                if end != ACCEPTED {
-                    self.last_resent = flow.last;
-                }
                 flow.parts.extend(held.into_iter().map(|bytes| (flow.last, bytes)));
                 if let Some(waker) = flow.reader.take() {
                     waker.wake();

@@ -1,8 +1,8 @@
 # The commands of this project. `make verify` is the gate: it changes no file, and every CI run includes it.
 
 CARGO ?= cargo
-# The RocketMQ release that `make interop` starts.
-JAVA_RELEASE ?= 5.5.0
+# The RocketMQ release of the interop, failover, migration and soak tests.
+JAVA_RELEASE ?= 5.5.1
 # The seeds that `make sim` runs: so many from FIRST on, or only SEED, with all that happens in it.
 # SEED is also the seed of `make chaos` and `make soak`, which is random otherwise.
 COUNT ?= 1000
@@ -12,8 +12,9 @@ SEED ?=
 SIM_ARGS ?=
 # How long `make chaos` injects faults, and `make fuzz` tries each target, seconds.
 DURATION_S ?= 60
-# How long messages flow in `make soak`.
+# How long `make sim-fresh` tries new seeds.
 SIM_MINUTES ?= 30
+# How long messages flow in `make soak`.
 SOAK_MINUTES ?= 10
 # How many masters fail in `make failover-rounds`.
 ROUNDS ?= 20

@@ -43,7 +43,7 @@ while [ $# -gt 0 ]; do
   esac
   shift
 done
-report() { python3 -B "$repository/scripts/lib/bench_report.py" "$@"; }
+report() { python3 -B "$repository/benches/scenarios/bench_report.py" "$@"; }
 if [ -n "$report_only" ]; then
   [ -f "$out/results.json" ] || die "$out/results.json does not exist; run without --report first"
   report page "$out"
@@ -167,13 +167,13 @@ start() {
 # record SERVER WORKLOAD KEY JSON: one line of the results.
 record() { echo "{\"run\": $run, \"server\": \"$1\", \"workload\": \"$2\", \"$3\": ${4//$'\n'/}}" >>"$work/results"; }
 
-# helper SERVER SCRIPT ARGUMENT: runs scripts/lib/bench_SCRIPT.py against the running processes.
+# helper SERVER SCRIPT ARGUMENT: runs benches/scenarios/bench_SCRIPT.py against the running processes.
 helper() {
   local warmup=0 processes
   [[ $1 != *java ]] || warmup=$warmup_seconds
   # In the order of the addresses.
   processes=$(for process in "${!pids[@]}"; do echo "$process ${pids[$process]}"; done | sort | cut -d' ' -f2 | paste -sd,)
-  python3 -B "$repository/scripts/lib/bench_$2.py" "$3" "$BIN" "$addresses" "$processes" "$seconds" "$warmup"
+  python3 -B "$repository/benches/scenarios/bench_$2.py" "$3" "$BIN" "$addresses" "$processes" "$seconds" "$warmup"
 }
 
 # measure SERVER WORKLOAD ARGUMENT...: runs `raft-namesrv bench ARGUMENT...`.
@@ -185,7 +185,7 @@ measure() {
   record "$server" "$workload" report "$report"
 }
 
-# scenario SERVER SCRIPT NAME: runs one scenario of scripts/lib/bench_SCRIPT.py against new processes.
+# scenario SERVER SCRIPT NAME: runs one scenario of benches/scenarios/bench_SCRIPT.py against new processes.
 scenario() {
   local server=$1 name=$3 figures
   echo "run $run, $name: $server" >&2

@@ -11,7 +11,7 @@
 # no image registry is needed. The last line is 'N passed, N failed'; the exit code is 1 if any failed.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
-. "$repository/scripts/lib/containers.sh"
+. "$repository/tests/environments/containers.sh"
 . "$repository/tests/scripts/with-docker.sh"
 
 compile=no

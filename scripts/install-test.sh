@@ -11,7 +11,7 @@
 # The last line is 'N passed, N failed'; the exit code is 1 if any failed.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
-. "$repository/scripts/lib/packaged-scripts.sh"
+. "$repository/tests/scripts/packaged.sh"
 
 for way in "$@"; do
   case "$way" in

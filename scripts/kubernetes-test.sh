@@ -9,8 +9,8 @@
 # binary (default: the release build). The last line is 'N passed, N failed'; the exit code is 1 if any failed.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
-. "$repository/scripts/lib/containers.sh"
-. "$repository/scripts/lib/kubernetes.sh"
+. "$repository/tests/environments/containers.sh"
+. "$repository/tests/environments/kubernetes.sh"
 
 prepare kubernetes "$@"
 chart=deploy/kubernetes/chart

@@ -20,9 +20,9 @@ while [ $# -gt 0 ]; do
   shift
 done
 
-. "$repository/scripts/lib/interop-processes.sh"
-. "$repository/scripts/lib/interop-checks.sh"
-. "$repository/scripts/lib/interop-rolling-restart.sh"
+. "$repository/tests/interop/processes.sh"
+. "$repository/tests/interop/checks.sh"
+. "$repository/tests/interop/scenarios/rolling-restart.sh"
 
 spare() { echo "127.0.0.1:$((spare_port + $1 - 1))"; }
 peer() { echo "127.0.0.1:$((base_port + 100 + $1 - 1))"; }

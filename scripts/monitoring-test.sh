@@ -12,7 +12,7 @@ case "${1:-}" in
   ?*) die "unknown argument $1; see --help" ;;
 esac
 binary
-. "$repository/scripts/lib/test-cluster.sh"
+. "$repository/tests/environments/test-cluster.sh"
 monitoring=$repository/deploy/monitoring
 
 http() { echo "127.0.0.1:$((base_port + 199 + $1))"; }

@@ -6,8 +6,8 @@
 # binary (default: the release build). The last line is 'N passed, N failed'; the exit code is 1 if any failed.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
-. "$repository/scripts/lib/packaged-scripts.sh"
-. "$repository/scripts/lib/containers.sh"
+. "$repository/tests/scripts/packaged.sh"
+. "$repository/tests/environments/containers.sh"
 
 prepare package "$@"
 cleanup() {

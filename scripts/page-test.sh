@@ -15,7 +15,7 @@ esac
 CHROMIUM=${CHROMIUM:-$(command -v chromium)} || die "chromium is not on the PATH; see --help"
 binary
 npm ci --prefix "$repository/tests/page" --ignore-scripts --no-audit --no-fund >/dev/null
-. "$repository/scripts/lib/test-cluster.sh"
+. "$repository/tests/environments/test-cluster.sh"
 
 # The brokers that the tests kill could add up to a mass eviction.
 export NODE_ARGS=-DmassEvictionGuard=false

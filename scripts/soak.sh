@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # A real broker, producer and consumer on a cluster under `raft-namesrv chaos`. No send may fail, no acknowledged message may
 # be lost, no route may lack the broker, the history must pass, and the nodes' memory, disk and open files must stay bounded.
-#   scripts/soak.sh [--seconds N] [--seed S] [--faults FAULTS] [--release 5.5.0|5.3.3] [--keep]
+#   scripts/soak.sh [--seconds N] [--seed S] [--faults FAULTS] [--release 5.5.0|5.5.1|5.3.3] [--keep]
 # --seconds  how long messages flow: 600 by default, at least 60
 # --seed     of the faults and the workload (default: random)
 # --faults   as for `raft-namesrv chaos` (default: mix). With pause,partition no node restarts, so a slow leak adds up
@@ -27,9 +27,9 @@ while [ $# -gt 0 ]; do
 done
 if ! [[ "$seconds" =~ ^[1-9][0-9]*$ ]] || [ "$seconds" -lt 60 ]; then die "--seconds is a number from 60"; fi
 
-. "$repository/scripts/lib/interop-processes.sh"
-. "$repository/scripts/lib/interop-checks.sh"
-. "$repository/scripts/lib/interop-rolling-restart.sh"
+. "$repository/tests/interop/processes.sh"
+. "$repository/tests/interop/checks.sh"
+. "$repository/tests/interop/scenarios/rolling-restart.sh"
 
 # The bounds for each node. The data directory has a reserve of 64 MiB, up to two log segments of 16 MiB, and up to four
 # snapshots of 8 MiB: two that are kept, one that is written and one that is received.

@@ -3,8 +3,8 @@
 use super::list::{List, Names};
 use super::{run, start};
 use crate::binary;
-use crate::chaos::{empty_history, stale_read_history};
 use crate::process::{command_for, until};
+use crate::tools::chaos::{empty_history, stale_read_history};
 use std::path::Path;
 
 #[test]

@@ -2,12 +2,12 @@
 
 use super::broker::{self, METADATA, State, ask};
 use super::{LONG_TIMEOUT, NAME, ON, SHORT_TIMEOUT, addresses, node, state, until_master, until_version_5};
+use crate::cli::watch::Watcher;
 use crate::client::request;
 use crate::leases::outlast;
 use crate::operator::{alerted, until_exits};
 use crate::process::{Node, STABLE, cluster_with, history, leader, metric, stdout_of, until};
 use crate::security::Files;
-use crate::watch::Watcher;
 
 fn counted(node: &Node, name: &str) -> u64 {
     metric(node, &format!("rocketmq_namesrv_controller_{name}"))
@@ -69,7 +69,7 @@ async fn healthy_master_survives_a_paused_and_a_killed_leader_and_a_hung_one_doe
     outlast(&nodes[leader(&nodes)], SHORT_TIMEOUT * 3 / 2);
     paused.pause(false);
     // This write is ordered after anything that the node proposed when it resumed.
-    crate::backup::write(&paused, &["kv", "put", "NS", "key", "value"]);
+    crate::recovery::backup::write(&paused, &["kv", "put", "NS", "key", "value"]);
     assert_eq!(state(&paused).await, healthy);
 
     nodes.push(paused);

@@ -2,9 +2,9 @@
 
 use super::transcript::{Host, Transcript};
 use super::{read, root};
-use crate::chaos::assert_no_violation;
 use crate::operator::until_prints;
 use crate::process::{PATIENCE, follow, until};
+use crate::tools::chaos::assert_no_violation;
 use std::net::{TcpListener, UdpSocket};
 use std::process::Command;
 

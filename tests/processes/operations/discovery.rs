@@ -1,10 +1,10 @@
 //! `route` and `watch` find the other members from one address.
 
 use super::{Broker, Finished, attempt, eventually, execute, succeed};
+use crate::cli::watch::Watcher;
 use crate::operator::until_listed;
 use crate::process::{Node, SLOW_ELECTIONS, STABLE, cluster, cluster_behind, cluster_with, leader, until};
 use crate::tcp_proxy::{State, TcpProxy};
-use crate::watch::Watcher;
 use serde_json::Value;
 
 /// Returns the addresses in the output of `route --json`.

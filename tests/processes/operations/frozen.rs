@@ -2,8 +2,8 @@
 
 use super::marks::assert_marked;
 use super::{Broker, eventually, records, single_node, succeed};
+use crate::cli::watch::Watcher;
 use crate::process::{get, metric, until};
-use crate::watch::Watcher;
 use serde_json::{Value, json};
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};

@@ -1,9 +1,9 @@
 //! `drain`, rolling restarts and upgrades, following `docs/operate.md`.
 
 use crate::client::{Client, request};
+use crate::cluster::partitions::until_states_are_equal;
 use crate::controller::assert_fails_over;
 use crate::operator::{address_list, alerted, commands_of, healthy, until_exits, until_listed, until_prints};
-use crate::partitions::until_states_are_equal;
 use crate::process::{
     Node, Play, all_ready, cluster_with, command_for, failure_of, json_of, leader, metric, program,
     stable_cluster, status, until, until_broker_count,

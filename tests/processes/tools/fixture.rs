@@ -1,8 +1,8 @@
 //! `dev --json`, used as a test in another language would.
 
-use crate::dev::processes_with;
-use crate::footprint::assert_small_on_disk;
+use crate::limits::footprint::assert_small_on_disk;
 use crate::process::{PATIENCE, failure_of, follow, program, run, until};
+use crate::tools::dev::processes_with;
 use serde_json::{Value, json};
 use std::io::Write;
 use std::net::TcpStream;

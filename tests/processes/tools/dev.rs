@@ -1,9 +1,9 @@
 //! `dev`, the first command in the README.
 
-use crate::chaos::assert_no_violation;
 use crate::process::{
     PATIENCE, command_for, failure_of, follow, program, run, send_sigterm, stdout_of, until,
 };
+use crate::tools::chaos::assert_no_violation;
 use rustix::process::{Pid, Signal, kill_process};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,8 @@
 //! Isolated or lagging nodes: what they serve, and how commands treat them.
 
-use crate::backup::write;
 use crate::client::{Client, request};
 use crate::process::{Node, StoppedNode, cluster, failure_of, get, run, stdout_of, until};
+use crate::recovery::backup::write;
 use raft_namesrv::wire::codes::request as code;
 use std::fs;
 

@@ -1,10 +1,10 @@
 //! The log lines documented in docs/monitoring.md, and `why` for settings and KV entries.
 
-use crate::backup::write;
 use crate::process::{
     Node, PATIENCE, SLOW_ELECTIONS, cluster, cluster_with, failure_of, follow, free_address, json_of, leader,
     program, run, send_sigterm, stdout_of, until,
 };
+use crate::recovery::backup::write;
 use serde_json::Value;
 use std::process::Stdio;
 

@@ -1,8 +1,8 @@
 //! A node that cannot serve closes its RocketMQ port, so that clients fail over to the next node.
 
 use crate::client::{Client, registration, request};
+use crate::cluster::partitions::{behind_proxies, partition};
 use crate::leases::{TIMEOUT, assert_live_broker_stayed, live_broker_on_all_nodes, outlast};
-use crate::partitions::{behind_proxies, partition};
 use crate::process::{
     Node, all_ready, failure_of, free_address, free_default_addresses, get, leader, status, stdout_of, until,
 };

@@ -1,9 +1,9 @@
 //! Tests of `chaos`. A busy machine may make a run inconclusive, but must never cause a violation.
 
-use crate::dev::processes_with;
 use crate::process::{
     Node, PATIENCE, command_for, exit_status, failure_of, follow, program, run, status, until,
 };
+use crate::tools::dev::processes_with;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::path::Path;

@@ -1,11 +1,11 @@
 //! `backup --dir`: retention, and the reports behind the alert for a missing backup.
 
-use crate::backup::{FORMAT_1, write};
 use crate::client::{Client, registration};
 use crate::process::{
     Node, all_ready, failure_of, json_of, metric, program_ignoring_sigxfsz, run, stable_cluster, stdout_of,
     until,
 };
+use crate::recovery::backup::{FORMAT_1, write};
 use crate::runbook_commands::Hosts;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

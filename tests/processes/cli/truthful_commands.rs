@@ -218,7 +218,7 @@ fn near_miss_of_an_existing_name_gets_a_warning() {
 #[test]
 fn output_never_overwrites_an_input() {
     let dir = tempfile::tempdir().unwrap();
-    let history = crate::chaos::empty_history(dir.path());
+    let history = crate::tools::chaos::empty_history(dir.path());
     let [secret, link] = ["secret", "link"].map(|name| dir.path().join(name).display().to_string());
     std::fs::write(&secret, "sesame-123").unwrap();
     std::os::unix::fs::symlink(&secret, &link).unwrap();
@@ -247,7 +247,7 @@ fn argument_that_means_something_else_is_not_taken_silently() {
 #[test]
 fn history_that_an_editor_has_saved_gives_the_same_verdict() {
     let dir = tempfile::tempdir().unwrap();
-    let path = crate::chaos::stale_read_history(dir.path());
+    let path = crate::tools::chaos::stale_read_history(dir.path());
     let clean = run(&["chaos", "check", &path]);
     let saved = format!("\u{feff}{}\r\n \r\n", std::fs::read_to_string(&path).unwrap().replace('\n', "\r\n"));
     for bytes in [saved.clone().into_bytes(), saved.encode_utf16().flat_map(u16::to_le_bytes).collect()] {

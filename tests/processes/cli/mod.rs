@@ -1,0 +1,7 @@
+//! Query and admin commands: their addresses, output and exit codes.
+
+mod addresses;
+mod cluster_status;
+mod commands;
+mod truthful_commands;
+pub(crate) mod watch;

@@ -1,0 +1,11 @@
+//! Nodes as members: how they join, move, are upgraded or replaced, and act when cut off.
+
+mod adoption;
+mod client_port;
+mod identity;
+mod maintenance;
+mod member_addresses;
+mod partitions;
+mod pods;
+mod replacement;
+mod stale_nodes;

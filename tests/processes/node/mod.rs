@@ -1,0 +1,9 @@
+//! A node on its host: startup, settings and shutdown.
+
+mod dns;
+mod drop_in;
+mod graceful_stop;
+mod ordinary_hosts;
+mod serving;
+mod settings;
+mod starting;

@@ -71,8 +71,9 @@ fn shell_blocks_are_console_blocks() {
         let fences: Vec<_> = (0..lines.len()).filter(|at| lines[*at].starts_with("```")).collect();
         for opening in fences.into_iter().step_by(2) {
             let is_console = lines[opening] == "```console" && lines[opening + 1].starts_with("$ ");
+            let is_diagram = lines[opening] == "```text" && lines[opening + 1].contains('▶');
             assert!(
-                is_console || matches!(lines[opening], "```properties" | "```rust" | "```yaml"),
+                is_console || is_diagram || matches!(lines[opening], "```properties" | "```rust" | "```yaml"),
                 "{page}:{}",
                 opening + 1
             );

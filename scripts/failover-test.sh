@@ -9,7 +9,7 @@
 # --rounds   instead: N failovers while nodes are killed and restarted; every fourth master hangs instead of dying.
 #            Each is followed by a switchover under load, during which a broker pauses
 # --import   instead: docs/runbooks/move-controller.md, from a stand-alone Java controller
-# --fixed    instead: default clients behind deploy/haproxy, through faults and the restart in docs/operate.md
+# --fixed    instead: default clients behind deploy/haproxy, through faults and the restart in docs/broker-maintenance.md
 # --plain    instead: that restart for two plain groups
 # --proxy    instead: the Proxy and a gRPC client, with a killed leader, a drain and a failover (as root)
 # --timings  instead: N rounds of the faults in FAULTS (kill hang switchover kill-with-leader), timed at the clients

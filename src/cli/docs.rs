@@ -20,9 +20,11 @@ const PAGES: &[Page] = pages![
     "../deploy/kubernetes/README.md",
     "architecture.md",
     "benchmarks/README.md",
+    "broker-maintenance.md",
     "brokers.md",
     "chaos.md",
     "cli.md",
+    "cluster-test.md",
     "compatibility.md",
     "configuration.md",
     "controller.md",
@@ -58,6 +60,7 @@ const PAGES: &[Page] = pages![
     "runbooks/upgrade.md",
     "security.md",
     "settings.md",
+    "sites.md",
     "troubleshoot.md",
 ];
 
@@ -71,7 +74,7 @@ const ALIASES: &[(&str, &str)] = &[
     ("identity", "consensus"),
     ("memory", "serving"),
     ("missing-route", "troubleshoot"),
-    ("restart-brokers", "operate"),
+    ("restart-brokers", "broker-maintenance"),
 ];
 
 #[derive(Debug, clap::Args)]

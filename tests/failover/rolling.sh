@@ -1,12 +1,12 @@
 # shellcheck shell=bash disable=SC2034,SC2154  # variables of failover-test.sh
-# Sourced by failover-test.sh: "Restart all brokers" of docs/operate.md, as printed.
+# Sourced by failover-test.sh: "Restart all brokers" of docs/broker-maintenance.md, as printed.
 
 # follow_section TITLE: runs its shell commands here, since only this shell can restart its children.
 follow_section() {
   local NAMESRV_ADDR=$addresses runbook_deadline=$((SECONDS + 900))
   export NAMESRV_ADDR
   eval "$(awk -v title="### $1" '/^##+ / { found = $0 == title } /^```/ { code = /sh$/; next } found && code' \
-    "$repository/docs/operate.md")"
+    "$repository/docs/broker-maintenance.md")"
 }
 
 raft-namesrv() {

@@ -129,7 +129,7 @@ async fn wait(
         }
         let remaining = first_of(&remaining[..remaining.len().min(SHOWN_MAX)], remaining.len());
         if begun.elapsed() >= limit {
-            return Err(format!("{remaining}. Wait longer, or see `raft-namesrv docs operate`"));
+            return Err(format!("{remaining}. Wait longer, or see `raft-namesrv docs broker-maintenance`"));
         }
         if Instant::now() >= next_progress {
             output::warning(&format!("waiting: {remaining}"));

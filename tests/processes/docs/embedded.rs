@@ -17,7 +17,7 @@ fn pages_in_messages() -> BTreeSet<String> {
             pages.extend(named.map(str::to_owned));
             let commands = line.split("`raft-namesrv docs ").skip(1).filter_map(|rest| rest.split_once('`'));
             pages.extend(commands.map(|(name, _)| match name {
-                "controller" | "operate" | "settings" | "security" => format!("docs/{name}.md"),
+                "broker-maintenance" | "controller" | "settings" | "security" => format!("docs/{name}.md"),
                 _ => format!("docs/runbooks/{name}.md"),
             }));
         }
@@ -66,7 +66,7 @@ fn old_names_and_aliases_find_their_pages() {
         ("fast-failover", "docs/controller.md"),
         ("identity", "docs/design/consensus.md"),
         ("memory", "docs/design/serving.md"),
-        ("restart-brokers", "docs/operate.md"),
+        ("restart-brokers", "docs/broker-maintenance.md"),
         ("quick-start", "README.md"),
         ("deploy", "docs/deployment.md"),
         ("embed", "docs/embedding.md"),

@@ -97,7 +97,7 @@ fn chaos_finds_no_violation() {
 }
 
 #[test]
-fn deployment_starts_a_cluster_and_takes_a_backup() {
+fn deployment_starts_a_cluster_takes_a_backup_and_kills_a_node() {
     let dir = tempfile::tempdir().unwrap();
     let hosts = [1, 2, 3].map(Host::new);
     let mut page = Transcript::of("docs/deployment.md", dir.path());
@@ -113,11 +113,25 @@ fn deployment_starts_a_cluster_and_takes_a_backup() {
     page.replace("sudo ", "");
     page.run("sudo install", "");
     let serve = page.next("raft-namesrv serve").command;
-    let _nodes = hosts.each_ref().map(|host| page.serve(&serve, host));
+    let [first, _second, _third] = hosts.each_ref().map(|host| page.serve(&serve, host));
     page.run("raft-namesrv status", "the failure of one voter is tolerated");
     page.run("(umask 077; raft-namesrv token", "");
     page.run("raft-namesrv backup", "");
     until_prints(0, &format!("backup show {}/first.backup", dir.path().display()), "revision");
     page.run("sudo install", "");
     page.run("raft-namesrv backup --dir", "");
+
+    page.run_export("NAMESRV_ADDR");
+    let mut play = page.spawn("raft-namesrv play");
+    page.replace("$!", &play.0.id().to_string());
+    page.run("raft-namesrv route", "play-broker-0");
+    page.replace("PID", &first.pid().to_string());
+    page.run("kill -9", "");
+    // Waits for the process to end.
+    drop(first);
+    page.run("raft-namesrv route", "play-broker-0");
+    let _restarted = page.serve(&serve, &hosts[0]);
+    page.run("raft-namesrv status", "the failure of one voter is tolerated");
+    page.run("kill", "");
+    until("play exits", || play.0.try_wait().unwrap().is_some());
 }

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034,SC2154  # variables of failover-test.sh
-# Sourced by failover-test.sh: "Restart all brokers" of docs/broker-maintenance.md, as printed.
+# Sourced by failover-test.sh: "Restart brokers" of docs/broker-maintenance.md, as printed.
 
 # follow_section TITLE: runs its shell commands here, since only this shell can restart its children.
 follow_section() {
@@ -15,13 +15,23 @@ raft-namesrv() {
 }
 
 # The one function that the page leaves to its reader. Like systemctl, it does not wait for the start.
-restart_broker() {
+broker_service() {
   local process replicas=("${!broker_port[@]}")
-  process=$(replica_at "$1")
-  end "$process"
-  restart_replica "$process"
-  echo "$process" >>"$work/restarted"
+  process=$(replica_at "$2")
+  if [ "$1" = stop ]; then
+    end "$process"
+  else
+    if is_drained "${process%-*}"; then echo "$process" >>"$work/started-drained"; fi
+    restart_replica "$process"
+    echo "$process" >>"$work/restarted"
+  fi
 }
+
+# A dry run also knows the drain of a name that has no registered broker.
+is_drained() { "$BIN" brokers undrain "$1" --dry-run --json 2>/dev/null | jq -e .changed >/dev/null; }
+
+# EMQX keeps the permission that a master has when it appears in the route.
+only_the_slave_started_drained() { diff "$work/started-drained" - <<<broker-a-1; }
 
 each_restarted_once() { diff <(sort "$work/restarted") <(printf '%s\n' "${!broker_port[@]}" | sort); }
 
@@ -50,6 +60,7 @@ check_rolling_plain() {
   follow_section Prepare
   follow_section 'Plain groups'
   check 'the runbook has restarted every broker' each_restarted_once
+  check '  no master came back drained' only_the_slave_started_drained
   check '  all producers still send' all_send
   check '  no send has failed' none_failed_since "$rolling_since"
   check '  every message was received' pulses complete

@@ -26,7 +26,7 @@ POLL_PERIOD_S = 30
 SETTLED_AFTER_S = POLL_PERIOD_S + 20
 # A producer takes turns among at most 8 queues.
 ALL_QUEUES = 24
-# With any nameserver, a consumer of 5.5.0 can lose a pull in a pause, and takes about 140 s to notice.
+# With any nameserver, a broker that wakes can list a consumer twice, which leaves some queues unread for up to 150 s.
 DELIVERED_WITHIN_S = 330
 SUSPENDED_WITHIN_S = 30
 

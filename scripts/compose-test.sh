@@ -85,7 +85,7 @@ context_is_complete() {
   local file files
   docker build --target build --tag build-stage "$clone" || return
   docker run --rm --network none build-stage tar -C / -cf - src | tar -C "$work" -xf - || return
-  env -C "$work/src" cargo metadata --locked --no-deps --format-version 1 >/dev/null || return
+  env -C "$repository" cargo metadata --manifest-path "$work/src/Cargo.toml" --locked --no-deps --format-version 1 >/dev/null || return
   read -ra files <"$BIN.d" || return
   for file in "${files[@]:1}"; do
     [[ $file == */.git/* ]] || ls "$work/src/${file#"$repository"/}" >/dev/null || return

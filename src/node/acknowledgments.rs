@@ -9,7 +9,8 @@ use storage::RouteInfo;
 use storage::command::Name;
 use storage::limits::NAME_BYTES_MAX;
 
-/// The tables keep 128 acknowledgments, and five alerts are about groups.
+/// The most groups that one acknowledgment can name. Each takes an entry, and the entries of all five alerts
+/// about groups must fit in the 128 that the tables keep.
 pub(crate) const COVERED_GROUPS_MAX: usize = 20;
 
 /// The acknowledgments that have not expired, each with the seconds left.
@@ -32,7 +33,8 @@ impl<'t> Acknowledgments<'t> {
         self.entries_of(key).next().is_some() && !self.0.contains_key(&*entry(key, broker))
     }
 
-    /// Returns the acknowledgments that cover all that this node reports.
+    /// Returns the acknowledged alerts, each with the seconds left. Omits an alert if it is now about a group
+    /// that its acknowledgment does not cover.
     pub(crate) fn in_force(&self, troubled: &TroubledGroups) -> BTreeMap<String, u64> {
         let is_complete =
             |key: &str| !troubled.get(key).into_iter().flatten().any(|g| self.leave_out(key, g));

@@ -28,7 +28,7 @@ fn differences(table: &storage::RouteInfo, bootstrap: &[Command]) -> Vec<(Name, 
         _ => None,
     });
     let all = updates.flat_map(|update| table.settings().updated(&update.properties).1);
-    // A node does use its own value of this one.
+    // `productEnvName` needs no warning, because each node uses the value in its own file.
     all.filter(|(name, ..)| name != ENVIRONMENT_KEY).collect()
 }
 

@@ -22,13 +22,16 @@ pub type Name = smol_str::SmolStr;
 /// A change, with its origin.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Command {
-    /// Used only for display and the history. Never affects the outcome.
+    /// Who asked for the change, and when.
     pub origin: Origin,
     /// The change to apply.
     pub change: Change,
 }
 
-/// The node that proposed a command, the peer that requested it, and the time. For display only.
+/// The node that proposed a command, the peer that requested it, and the time.
+///
+/// It is replicated state: the tables store it, and the state hash covers it. The check for late requests uses
+/// `peer` to tell a sender's own changes from those of others.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Origin {
     /// Id of the proposing node.

@@ -36,3 +36,10 @@ fn all_crates_share_one_version() {
     }
     assert_eq!(values("Cargo.toml", "version = "), [VERSION]);
 }
+
+/// The image's build context has no `rust-toolchain.toml`.
+#[test]
+fn image_is_built_with_the_pinned_toolchain() {
+    let channel = values("rust-toolchain.toml", "channel = ").concat();
+    assert!(read("Dockerfile").contains(&format!("FROM rust:{channel}-")), "{channel}");
+}

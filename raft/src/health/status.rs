@@ -77,7 +77,8 @@ impl StatusReporter {
         let size = size_alert(self.applied.table().state_bytes(), self.local.options.state_bytes_max);
         alerts.extend(size.map(|text| Alert::new(&AlertKey::StateLimit, text)));
         let state = self.monitor.state();
-        // A learner is not told of transfers, so it would count them.
+        // Only voters raise this alert. A learner is not told of leadership transfers, so it would mistake
+        // them for failures of the leader.
         let changing = self.local.leader_changes.alert().filter(|_| state.is_voter);
         alerts.extend(changing.map(|text| Alert::new(&AlertKey::LeaderChanges, text)));
         let members = self.members();

@@ -15,7 +15,7 @@ const MASTER_WAIT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
-    /// End it
+    /// Lift the restriction that this command has put on elections
     #[arg(long)]
     pub(super) undo: bool,
     /// Why, to show in the status and the history

@@ -13,6 +13,7 @@ use raft::Member;
 
 /// Flags of `recover`.
 #[derive(Debug, clap::Args)]
+#[command(mut_arg("data", |arg| arg.help("Data directory of the stopped survivor")))]
 pub(crate) struct Args {
     #[command(flatten)]
     new: NewClusterArgs,

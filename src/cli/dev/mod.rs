@@ -37,7 +37,8 @@ pub(crate) struct Args {
     /// Keep the data in a temporary directory, and delete it at the end
     #[arg(long, conflicts_with = "data")]
     temporary: bool,
-    /// Print the addresses as one JSON line, then obey `kill N`, `kill leader`, `start N`, `pause N` and `resume N` until stdin closes
+    /// Print the addresses as one JSON line, then obey `kill N`, `kill leader`, `start N`, `pause N`,
+    /// `pause leader` and `resume N` until stdin closes
     #[arg(long)]
     json: bool,
 }

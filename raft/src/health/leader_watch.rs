@@ -104,19 +104,23 @@ impl LeaderWatch {
     }
 
     /// The reports may predate the fault, so a voter must have the better links in each of [`LINK_CHECKS`] checks in a
-    /// row. Counting them leaves out a pause of this process.
+    /// row. Counting them leaves out a pause of this process. The count goes on if this node is elected again, which
+    /// it can be even as it gives way.
     async fn watch_links(&self) {
-        let mut streaks = BTreeMap::<(u64, NodeId), u128>::new();
+        let mut streaks = BTreeMap::<NodeId, u128>::new();
         loop {
             sleep(LINK_CHECK_INTERVAL).await;
             let before = std::mem::take(&mut streaks);
             let Some(term) = self.led_term() else { continue };
             for id in self.better_linked().await {
-                streaks.insert((term, id), before.get(&(term, id)).map_or(1, |checks| checks + 1));
+                streaks.insert(id, before.get(&id).map_or(1, |checks| checks + 1));
             }
-            if let Some((&(_, successor), _)) = streaks.iter().find(|(_, checks)| **checks >= LINK_CHECKS) {
+            if let Some((&successor, _)) = streaks.iter().find(|(_, checks)| **checks >= LINK_CHECKS) {
                 self.give_way(term, Some(successor), "its links to a majority fail").await;
-                streaks.clear();
+                // Nobody could take over, and each attempt interrupts the writes.
+                if self.monitor.leadership().term == term {
+                    streaks.clear();
+                }
             }
         }
     }

@@ -136,6 +136,29 @@ async fn leader_that_a_majority_cannot_use_gives_way() {
     }
 }
 
+async fn hand_over(cluster: &Cluster, from: NodeId, to: NodeId) {
+    cluster.node(from).propose(put("k", &to.to_string()), in_secs(1)).await.unwrap();
+    cluster.node(from).transfer(Some(to), in_secs(1)).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn unusable_leader_gives_way_in_time_although_it_is_elected_again() {
+    for is_before_verdict in [false, true] {
+        let (cluster, leader, followers @ [a, b]) = settled().await;
+        filter(&cluster, &[(a, leader), (b, leader)], DropsLarge);
+        let deadline = Instant::now() + GIVES_WAY_WITHIN;
+        let has_given_way = || followers.iter().any(|id| cluster.node(*id).leadership().borrow().leading);
+        if is_before_verdict {
+            sleep(Duration::from_secs(30)).await;
+            hand_over(&cluster, leader, a).await;
+        }
+        within(GIVES_WAY_WITHIN, "a follower leads", has_given_way).await;
+        hand_over(&cluster, cluster.leader_among(&followers).await, leader).await;
+        within(deadline - Instant::now(), "a follower leads again", has_given_way).await;
+        cluster.stop().await;
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn leader_of_five_needs_two_followers() {
     let (cluster, leader, [a, b, _, _]) = settled().await;

@@ -9,7 +9,7 @@ use super::probe_addresses::OwnAddresses;
 use super::removals::RemovalOutcome;
 use super::tracker::{LeaderTable, Tracker};
 use super::{
-    ClosedBy, Heartbeat, LivenessOptions, NodeStatus, ProbeTarget, RegistrationStatus, SessionId,
+    Close, ClosedBy, Heartbeat, LivenessOptions, NodeStatus, ProbeTarget, RegistrationStatus, SessionId,
     SessionsFull, Strength, Survey, Totals,
 };
 use crate::peer_messages::{LIVENESS_CHANNEL, QUERY_CHANNEL};
@@ -176,8 +176,12 @@ impl Liveness {
 
     /// Records that a connection has closed. All of its in-flight registrations must have completed.
     pub fn close(&self, session: SessionId, by: ClosedBy) {
+        self.record_close(session, by.into());
+    }
+
+    pub(crate) fn record_close(&self, session: SessionId, close: Close) {
         self.driver.with(|tracker| {
-            if tracker.close(session, by) {
+            if tracker.close(session, close) {
                 self.driver.replica_disconnected.notify_one();
             }
         });

@@ -139,7 +139,7 @@ pub(super) enum SessionChange {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum End {
     ByNode,
-    /// The peer closed a session other than the node's last strong one.
+    /// The peer closed a session other than the node's last strong one, or after a long wait.
     ByPeer,
     /// The peer closed the node's last strong session, which belonged to this registration.
     Disconnect(Position),

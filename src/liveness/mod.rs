@@ -59,6 +59,21 @@ pub enum ClosedBy {
     ThisNode,
 }
 
+/// [`ClosedBy`], with a case that only this crate's server can tell.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Close {
+    By(ClosedBy),
+    /// The peer closed the connection after a long wait for an answer. It may have given up, or died. So this neither
+    /// removes a broker, nor casts doubt on a close at another node.
+    AfterLongWait,
+}
+
+impl From<ClosedBy> for Close {
+    fn from(by: ClosedBy) -> Self {
+        Self::By(by)
+    }
+}
+
 /// The session table is full. Refuse the request with SYSTEM_BUSY.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("this node's session table is full")]

@@ -2,7 +2,7 @@
 
 use super::clock::Now;
 use super::messages::{End, FullReport, LeaderAnswer, Report, SessionChange, TableStatus};
-use super::{ClosedBy, SessionId, SessionsFull, Strength};
+use super::{Close, ClosedBy, SessionId, SessionsFull, Strength};
 use crate::limits::{BROKERS_PER_CONNECTION_MAX, DEPARTED_SESSIONS_MAX, SESSION_NAMES_BYTES_MAX};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher, DefaultHasher, Hasher};
@@ -173,18 +173,18 @@ impl Sessions {
     pub(super) fn close(
         &mut self,
         session: SessionId,
-        by: ClosedBy,
+        close: Close,
         trust_after: Duration,
     ) -> Vec<SessionChange> {
         let brokers = self.connections.remove(&session).unwrap_or_default();
-        brokers.into_iter().filter_map(|key| self.end(session, key, by, trust_after)).collect()
+        brokers.into_iter().filter_map(|key| self.end(session, key, close, trust_after)).collect()
     }
 
     fn end(
         &mut self,
         session: SessionId,
         key: BrokerKey,
-        by: ClosedBy,
+        close: Close,
         trust_after: Duration,
     ) -> Option<SessionChange> {
         let broker = self.brokers.get_mut(&key)?;
@@ -193,8 +193,8 @@ impl Sessions {
         self.names_bytes -= key.name_bytes();
         let left = broker.strength();
         let was_last_strong = ended == Strength::Strong && left != Some(Strength::Strong);
-        let registration = broker.incarnation.filter(|_| was_last_strong);
-        let by_peer = by == ClosedBy::Peer && broker.last_heartbeat >= trust_after;
+        let registration = broker.incarnation.filter(|_| was_last_strong && close != Close::AfterLongWait);
+        let by_peer = close != Close::By(ClosedBy::ThisNode) && broker.last_heartbeat >= trust_after;
         let end = if by_peer { registration.map_or(End::ByPeer, End::Disconnect) } else { End::ByNode };
         if left.is_none() {
             if !self.not_registered.remove(&key) {
@@ -285,7 +285,7 @@ mod tests {
     }
 
     fn close(sessions: &mut Sessions, session: u64) -> Vec<SessionChange> {
-        sessions.close(SessionId(session), ClosedBy::Peer, AT)
+        sessions.close(SessionId(session), ClosedBy::Peer.into(), AT)
     }
 
     #[test]
@@ -367,9 +367,9 @@ mod tests {
         }
         sessions.heartbeat(AT, SessionId(5), &key(1), Strength::Weak, None).unwrap();
         assert_eq!(ends(close(&mut sessions, 1)), [(Some(Strength::Strong), End::ByPeer)]);
-        let by_us = sessions.close(SessionId(2), ClosedBy::ThisNode, AT);
+        let by_us = sessions.close(SessionId(2), ClosedBy::ThisNode.into(), AT);
         assert_eq!(ends(by_us), [(Some(Strength::Strong), End::ByNode)]);
-        let distrusted = sessions.close(SessionId(3), ClosedBy::Peer, AT + Duration::from_millis(1));
+        let distrusted = sessions.close(SessionId(3), ClosedBy::Peer.into(), AT + Duration::from_millis(1));
         assert_eq!(ends(distrusted), [(Some(Strength::Strong), End::ByNode)], "no recent heartbeat");
         let at = Position { index: 7, number: 0 };
         assert_eq!(ends(close(&mut sessions, 4)), [(Some(Strength::Weak), End::Disconnect(at))]);

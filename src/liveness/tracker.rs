@@ -15,8 +15,8 @@ use super::replicas::{Heartbeat, Moment, Replicas, Survey};
 use super::reporter::Reporter;
 use super::sessions::{KeyedHasher, Sessions};
 use super::{
-    ClosedBy, Counters, LivenessOptions, NodeStatus, RegistrationStatus, SessionId, SessionsFull, Strength,
-    Totals,
+    Close, ClosedBy, Counters, LivenessOptions, NodeStatus, RegistrationStatus, SessionId, SessionsFull,
+    Strength, Totals,
 };
 use raft::{AppliedEntry, CONTACT_TIMEOUT, NodeId};
 use std::collections::BTreeMap;
@@ -199,14 +199,15 @@ impl Tracker {
     }
 
     /// Records that a local connection has closed. Returns whether a replica has thereby disconnected.
-    pub(super) fn close(&mut self, session: SessionId, by: ClosedBy) -> bool {
-        let now = self.clock.now.in_service;
+    pub(super) fn close(&mut self, session: SessionId, close: impl Into<Close>) -> bool {
+        let (now, close) = (self.clock.now.in_service, close.into());
         let has_survived = self.first_heartbeats.remove(&session).is_some_and(|first| {
             self.clock.is_undisturbed_since(first) && now >= first.in_service + OLD_CLOSE_WITHIN
         });
         let trust_after = if has_survived { Duration::ZERO } else { self.clock.trust_disconnects_after() };
-        let changes = self.sessions.close(session, by, trust_after);
+        let changes = self.sessions.close(session, close, trust_after);
         self.changed(changes);
+        let by = if let Close::By(by) = close { by } else { ClosedBy::ThisNode };
         self.replicas.close(now, session, by, trust_after)
     }
 

@@ -1,6 +1,6 @@
 //! The brokers of a [`World`], and the setup that most rule tests share.
 
-use super::super::{ClosedBy, SessionId, SessionsFull, Strength};
+use super::super::{Close, ClosedBy, SessionId, SessionsFull, Strength};
 use super::world::{NODES, STEP, World};
 use super::{key, ms, secs};
 use raft::NodeId;
@@ -63,7 +63,7 @@ impl World {
     }
 
     /// Closes a broker's connection to a node.
-    pub(super) fn close(&mut self, broker: usize, node: NodeId, by: ClosedBy) {
+    pub(super) fn close(&mut self, broker: usize, node: NodeId, by: impl Into<Close>) {
         self.heartbeating.remove(&(broker, node));
         if let Some(session) = self.sessions.remove(&(broker, node)) {
             self.tracker(node).close(session, by);

@@ -7,6 +7,7 @@ mod guard_rules;
 mod leader_rules;
 mod replicas;
 mod rules;
+mod slow_nodes;
 mod world;
 
 use std::time::Duration;

@@ -33,7 +33,7 @@ pub(crate) use sender::Source;
 pub(crate) use session::Session;
 
 use crate::controller::{Controller, Endpoint};
-use crate::liveness::{ClosedBy, Liveness, SessionId, SessionsFull, Strength};
+use crate::liveness::{Close, Liveness, SessionId, SessionsFull, Strength};
 use crate::namesrv::handlers::{self, NodeSettings, Plan, ReplyShape, replies};
 use crate::namesrv::route_cache::RouteCache;
 use crate::remoting::protocol::registration::{RegistrationHeader, RegistrationLimits};
@@ -286,9 +286,9 @@ impl Service {
     }
 
     /// Reports to liveness that a connection has ended.
-    pub(crate) fn closed(&self, session: SessionId, by: ClosedBy) {
+    pub(crate) fn closed(&self, session: SessionId, close: Close) {
         if !Bug::LostDisconnect.is_on() {
-            self.liveness.close(session, by);
+            self.liveness.record_close(session, close);
         }
     }
 

@@ -15,7 +15,7 @@ use super::registry::{CloseReason, Response, ToConnection};
 use super::shedding::{Shedding, Usage};
 use super::socket::ClientStream;
 use super::worker::{PeerWait, Task};
-use crate::liveness::{ClosedBy, SessionId};
+use crate::liveness::{Close, ClosedBy, SessionId};
 use crate::namesrv::service::Session;
 use crate::remoting::wire::Decoder;
 use buffered_stream::BufferedStream;
@@ -280,19 +280,17 @@ impl<S: ClientStream> Connection<S> {
         }
         context.registry.remove(id);
         // Count first, so that a peer that observes the close also sees the updated counter.
-        let mut by = reason.record(&context, peer);
+        let mut close = Close::By(reason.record(&context, peer));
         stream.close();
         drop(messages);
         if let Some((tasks, running)) = worker {
             drop(tasks);
-            // A broker closes its connection when a request times out. The server caused that, so it does not
-            // mean that the broker is dead.
-            if running.await.is_ok_and(|wait| wait == PeerWait::Long) {
-                by = ClosedBy::ThisNode;
+            if running.await.is_ok_and(|wait| wait == PeerWait::Long) && close == Close::By(ClosedBy::Peer) {
+                close = Close::AfterLongWait;
             }
         }
         if is_broker {
-            context.service.closed(id, by);
+            context.service.closed(id, close);
         }
         drop(permit);
     }

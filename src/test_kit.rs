@@ -6,6 +6,7 @@ pub use crate::run::assembly::{Assembled, Parts};
 pub use crate::run::background::Outbox;
 pub use crate::server::port::{ClientListener, ClientPort};
 
+use crate::admin::fleet;
 use crate::controller::{Caller, Order};
 use crate::node::{NodeConfig, RunError, RunningNode};
 use crate::run::assembly::{self, Machine};
@@ -44,6 +45,15 @@ pub fn peek_alerts(running: &RunningNode) -> Vec<raft::Alert> {
         alerts.extend(running.service.controller.recorded_summary(&table).alerts(|_, _| true));
     }
     alerts
+}
+
+/// Returns what `status` gets from this node: its alerts, and each mark with its broker name.
+pub async fn alerts_and_marks(running: &RunningNode) -> (Vec<raft::Alert>, Vec<(Name, &'static str)>) {
+    let seen = fleet::observe(running).await;
+    let groups = fleet::groups(running, &running.node.table(), &seen);
+    let marks =
+        groups.iter().flat_map(|group| group.marks.iter().map(|mark| (group.broker.clone(), mark.text())));
+    (running.alerts(), marks.collect())
 }
 
 /// Drains a node, as `POST /api/v1/drain` does.

@@ -138,12 +138,12 @@ pub(super) async fn views(
     Ok(Json(views.collect()))
 }
 
-pub(super) async fn observe(running: &RunningNode) -> Observations {
+pub(crate) async fn observe(running: &RunningNode) -> Observations {
     running
         .service
         .with_twins(Observations::collect(&running.liveness, Instant::now() + LEADER_TIMEOUT).await)
 }
 
-pub(super) fn groups(running: &RunningNode, table: &RouteInfo, seen: &Observations) -> Vec<GroupHealth> {
+pub(crate) fn groups(running: &RunningNode, table: &RouteInfo, seen: &Observations) -> Vec<GroupHealth> {
     health::groups(table, seen, running.runtime.unix_ms())
 }

@@ -87,6 +87,7 @@ struct ProcessState {
     leaving: AtomicBool,
     /// The process sends nothing but keeps its connections open.
     hung: AtomicBool,
+    fits_one_part: AtomicBool,
     version: Mutex<Version>,
     slow_round: Mutex<Option<SlowRound>>,
     settings: Settings,
@@ -186,6 +187,7 @@ impl Broker {
             host_id: self.host_id,
             leaving: AtomicBool::new(false),
             hung: AtomicBool::new(false),
+            fits_one_part: AtomicBool::new(false),
             version: Mutex::new(Version {
                 counter: self.processes * 1_000,
                 state: self.state_version,
@@ -307,6 +309,11 @@ impl Broker {
         for (broker, port) in self.brokers.iter_mut().zip([PORT, SECOND_PORT]) {
             broker.key = key_of(self.number, self.moves, port);
         }
+    }
+
+    /// Each part of a split registration has a new data version, so such a broker never stops making changes.
+    pub(crate) fn stop_splitting(&self) {
+        self.process.iter().for_each(|process| process.state.fits_one_part.store(true, Ordering::Relaxed));
     }
 
     pub(crate) fn change_topic(&self) {

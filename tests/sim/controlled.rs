@@ -164,6 +164,11 @@ impl Groups {
         self.replicas.iter().position(|r| r.shared.group == *group && r.state().id == Some(id))
     }
 
+    pub(crate) fn kill_slaves(&mut self, group: &Name) {
+        let members = self.replicas.iter_mut().filter(|replica| replica.shared.group == *group);
+        members.filter(|replica| replica.state().is_slave()).for_each(|slave| slave.die(true));
+    }
+
     /// Delivers notices and replicates messages.
     pub(crate) fn step(&mut self, now: Moment, record: &Record) {
         let notices = std::mem::take(&mut record.lock().role_notices);
@@ -185,6 +190,7 @@ impl Groups {
             return record.violation(format!("invalid notice to {}: {:?}", notice.address, notice.command));
         };
         let mut observed = record.lock();
+        observed.noise.made(now, || format!("a role notice to {}", notice.address));
         let verdict = observed.epochs.announced(&target.shared.group, &view);
         observed.record_verdict(verdict);
         let arrives = !self.dice.chance(self.lost_notices_percent)

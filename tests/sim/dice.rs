@@ -1,5 +1,7 @@
 //! Seeded random numbers that are stable across versions, and a node [`Runtime`] built on them.
 
+use crate::wall_clock::{SKEW_MAX_MS, WallClock};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use storage::runtime::Runtime;
@@ -49,19 +51,23 @@ impl Dice {
 /// The wall clock and random source of one process.
 pub(crate) struct SeededRuntime {
     state: AtomicU64,
-    unix_ms: u64,
+    clock: Arc<WallClock>,
+    skew_ms: u64,
 }
 
 impl SeededRuntime {
-    /// The wall clock is frozen at `unix_ms`, because no decision may depend on it.
-    pub(crate) fn new(mut dice: Dice, unix_ms: u64) -> Self {
-        Self { state: AtomicU64::new(dice.next()), unix_ms }
+    pub(crate) fn new(mut dice: Dice, clock: &Arc<WallClock>) -> Self {
+        Self {
+            state: AtomicU64::new(dice.next()),
+            clock: Arc::clone(clock),
+            skew_ms: dice.within(0, SKEW_MAX_MS),
+        }
     }
 }
 
 impl Runtime for SeededRuntime {
     fn unix_ms(&self) -> u64 {
-        self.unix_ms
+        self.clock.unix_ms(self.skew_ms)
     }
 
     fn random_u64(&self) -> u64 {

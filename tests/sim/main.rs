@@ -33,6 +33,7 @@ mod remoting_client;
 mod roster;
 mod runbooks;
 mod trace;
+mod wall_clock;
 mod world;
 
 use controlled::has_controller;

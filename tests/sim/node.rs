@@ -231,7 +231,10 @@ impl SimNode {
             disk: Arc::clone(&self.disk),
             network: Arc::clone(&self.network),
             record: Arc::clone(&self.record),
-            runtime: Arc::new(SeededRuntime::new(dice.clone(), dice.within(0, 1 << 40))),
+            runtime: Arc::new(SeededRuntime::new(
+                Dice::of(dice.next(), "runtime", 0),
+                &self.record.lock().wall_clock,
+            )),
             dice,
         };
         let stop = CancellationToken::new();

@@ -18,12 +18,14 @@ use crate::invariants::master_route::MasterRoute;
 use crate::invariants::newest_wins::NewestWins;
 use crate::invariants::notices::Notices;
 use crate::invariants::one_history::OneHistory;
+use crate::invariants::quiet::Noise;
 use crate::invariants::registered_is_known::RegisteredIsKnown;
 use crate::invariants::routes::{Lookup, Routes};
 use crate::invariants::topics::Deletions;
 use crate::invariants::writable::Writable;
 use crate::network::Network;
 use crate::reachability::Reachability;
+use crate::wall_clock::WallClock;
 use raft::{AppliedEntry, NodeId};
 use raft_namesrv::min_broker_id::MinBrokerIdNotice;
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,6 +58,8 @@ pub(crate) struct Record(Mutex<Observations>);
 pub(crate) struct Observations {
     /// The current simulation time.
     pub(crate) now: Moment,
+    pub(crate) wall_clock: Arc<WallClock>,
+    pub(crate) noise: Noise,
     /// Whether the nodes' session tables are small enough to fill up.
     pub(crate) has_few_sessions: bool,
     pub(crate) reachability: Reachability,
@@ -238,6 +242,7 @@ impl Observations {
             return;
         }
         self.checked = entry.id.index;
+        self.noise.applied(now, entry);
         self.notices.applied(now, entry);
         self.check_group_changes(now, entry);
         for removed in removed {

@@ -9,6 +9,7 @@ mod links;
 mod maintenance;
 mod membership;
 mod phases;
+mod quiet;
 mod registrations;
 pub(crate) mod restore;
 mod succession;
@@ -245,6 +246,7 @@ impl World {
         self.outside.run_until(next);
         self.now = next;
         self.record.lock().now = next;
+        self.record.lock().wall_clock.advance(STEP);
         if self.now >= self.last_check + CHECK_INTERVAL {
             self.last_check = self.now;
             self.check();

@@ -276,7 +276,9 @@ impl<'a> Session<'a> {
                     RequestKind::Registration(version, Extent::Increment)
                 }
             }
-            _ if settings.splits => self.state.part(Extent::FirstPart),
+            _ if settings.splits && !self.state.fits_one_part.load(Ordering::Relaxed) => {
+                self.state.part(Extent::FirstPart)
+            }
             _ => RequestKind::Registration(version, Extent::Full),
         }
     }
@@ -289,6 +291,7 @@ impl<'a> Session<'a> {
         let mut observed = self.state.record.lock();
         if sent.is_registration() {
             self.answered[sent.broker] = Some(now);
+            observed.noise.answered(now, &key.address, response);
             observed.log(now, || {
                 format!(
                     "node {node} answers {} to {} for {:?} of {:?}",

@@ -171,6 +171,13 @@ impl Link<'_> {
     }
 
     fn handle_response(&mut self, response: RemotingCommand) {
+        if let Some((_, Purpose::Registration(_))) = self.in_flight.get(&response.opaque) {
+            self.replica.record.lock().noise.answered(
+                self.replica.clock.now(),
+                &self.replica.address,
+                &response,
+            );
+        }
         let mut state = self.replica.state();
         match self.in_flight.remove(&response.opaque) {
             Some((_, Purpose::Call(caller))) => drop(caller.send(response)),

@@ -19,6 +19,7 @@ pub(crate) mod one_history;
 pub(crate) mod one_process;
 pub(crate) mod overrides;
 pub(crate) mod progress;
+pub(crate) mod quiet;
 pub(crate) mod registered_is_known;
 pub(crate) mod routes;
 pub(crate) mod topics;

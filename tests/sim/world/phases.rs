@@ -122,6 +122,7 @@ impl World {
         } else if let Some(disturbance) = Disturbance::of(seed) {
             self.freeze_a_broker(seed, disturbance, limit)?;
         }
+        self.fall_quiet(seed, limit)?;
         // The controlled groups would count toward the guard's share.
         if self.guarded && !has_controller(seed) {
             self.kill_all_brokers()?;
@@ -396,13 +397,9 @@ impl World {
 
     /// Kills all brokers at once. The guard must keep some of them, at least until their timeouts.
     fn kill_all_brokers(&mut self) -> Result<(), String> {
-        // Start with all brokers registered and no earlier removal in the guard's window.
-        for broker in &mut self.brokers {
-            if !broker.is_alive() {
-                broker.start(self.now, &self.outside, &self.network, &self.record);
-            }
-        }
-        self.calm(GUARD_WINDOW + Duration::from_secs(2))?;
+        // No earlier removal may be in the guard's window.
+        let last_removal = self.record.lock().last_removal.values().max().copied().unwrap_or_default();
+        self.calm((last_removal + GUARD_WINDOW + Duration::from_secs(2)).saturating_sub(self.now))?;
         self.await_progress("before all brokers vanish", PROGRESS_WITHIN)?;
         for broker in &mut self.brokers {
             broker.die(self.now, true);

@@ -1,0 +1,83 @@
+//! Once nothing happens to it, the cluster falls quiet. It refuses no registration, appends no entry and sends no role
+//! notice. No node shows an alert or a mark whose cause is gone, and that includes the mark of a suspension.
+
+use crate::default_broker;
+use crate::host::Moment;
+use raft::{Alert, AlertKey, AppliedEntry};
+use raft_namesrv::wire::RemotingCommand;
+use std::time::Duration;
+use storage::command::Name;
+
+/// The last thing that a quiet cluster would not have done.
+#[derive(Default)]
+pub(crate) struct Noise(Option<(Moment, String)>);
+
+impl Noise {
+    pub(crate) fn listen(&mut self, now: Moment) {
+        self.0 = Some((now, "the last fault".into()));
+    }
+
+    pub(crate) fn made(&mut self, now: Moment, what: impl FnOnce() -> String) {
+        if let Some(last) = &mut self.0 {
+            *last = (now, what());
+        }
+    }
+
+    pub(crate) fn applied(&mut self, now: Moment, entry: &AppliedEntry) {
+        self.made(now, || format!("entry {} with {:?}", entry.id, entry.events));
+    }
+
+    /// Notes the response to a registration.
+    pub(crate) fn answered(&mut self, now: Moment, address: &str, response: &RemotingCommand) {
+        if response.code != 0 {
+            self.made(now, || format!("a refused registration of {address}: {:?}", response.remark));
+        }
+    }
+
+    pub(crate) fn check(&self, now: Moment, silent_for: Duration) -> Result<(), String> {
+        let (at, what) = self.0.as_ref().unwrap();
+        if now < *at + silent_for { Err(format!("at {at:?} there was {what}")) } else { Ok(()) }
+    }
+}
+
+/// The reasons that remain for an alert or a mark.
+pub(crate) struct Causes {
+    pub(crate) drained: Vec<Name>,
+    /// The controlled group whose slaves stay down.
+    pub(crate) without_slaves: Option<Name>,
+    /// Deaths and unclean elections are reported for an hour.
+    pub(crate) is_within_the_hour: bool,
+}
+
+impl Causes {
+    pub(crate) fn check(&self, alerts: &[Alert], marks: &[(Name, &str)]) -> Result<(), String> {
+        if let Some(alert) = alerts.iter().find(|alert| !self.explain_alert(alert)) {
+            return Err(format!("the alert {}: {}", alert.key, alert.text));
+        }
+        let unexplained = marks.iter().find(|(broker, mark)| !self.explain_mark(broker, mark));
+        unexplained.map_or(Ok(()), |(broker, mark)| Err(format!("the mark {mark} on {broker}")))
+    }
+
+    fn explain_alert(&self, alert: &Alert) -> bool {
+        match AlertKey::decode(&alert.key) {
+            AlertKey::SingleCopy | AlertKey::EvictionGuard => self.without_slaves.is_some(),
+            AlertKey::UncleanElection => self.is_within_the_hour,
+            _ => false,
+        }
+    }
+
+    fn explain_mark(&self, broker: &Name, mark: &str) -> bool {
+        let has_dead_slaves = self.without_slaves.as_ref() == Some(broker);
+        match mark {
+            "drained" => self.drained.contains(broker),
+            "one copy left, sends may be refused" | "heartbeat overdue" | "held by the eviction guard" => {
+                has_dead_slaves
+            }
+            // That broker has stopped for good.
+            "lost" | "no master" => self.is_within_the_hour && *broker == default_broker::NAME,
+            // A process that returns with another address and id passes for a new one.
+            "replica lost" => self.is_within_the_hour || has_dead_slaves,
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! The phase in which nothing happens any more, and the cluster must [fall quiet](crate::invariants::quiet).
+
+use super::World;
+use crate::dice::Dice;
+use crate::invariants::quiet::Causes;
+use raft_namesrv::test_kit;
+use std::time::Duration;
+use storage::command::Name;
+
+/// The alert about a refused plain master is the slowest to end, after 90 s.
+const QUIET_WITHIN: Duration = Duration::from_secs(100);
+/// Long enough for two registrations on each connection.
+const SILENT_FOR: Duration = Duration::from_secs(7);
+/// Role notices slow down to one a minute, so a few runs with the controller listen for longer.
+const LONG_SILENCE: Duration = Duration::from_secs(65);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+impl World {
+    pub(super) fn fall_quiet(&mut self, seed: u64, limit: Duration) -> Result<(), String> {
+        self.log(|| "the cluster is left alone".into());
+        self.end_all_causes();
+        let mut dice = Dice::of(seed, "quiet", 0);
+        let silent_for =
+            if dice.chance(10) && !self.groups.names.is_empty() { LONG_SILENCE } else { SILENT_FOR };
+        let without_slaves = self.groups.names.last().filter(|_| dice.chance(50)).cloned();
+        if let Some(group) = &without_slaves {
+            self.await_groups("before the slaves stop")?;
+            self.groups.kill_slaves(group);
+        }
+        self.record.lock().noise.listen(self.now);
+        self.await_progress("after all brokers returned", limit)?;
+        self.await_quiet(without_slaves.as_ref(), silent_for, true)?;
+        // What lasts that long goes by the wall clock, so the hour need not be simulated.
+        self.record.lock().wall_clock.advance(Duration::from_secs(3_600));
+        self.await_quiet(without_slaves.as_ref(), silent_for, false)
+    }
+
+    fn end_all_causes(&mut self) {
+        self.users.drain(..).for_each(|task| task.abort());
+        self.record.lock().wall_clock.synchronize();
+        self.network.lock().conditions.lost_permille = 0;
+        self.nodes.iter().for_each(|node| node.disk.set_steady(true));
+        for broker in &mut self.brokers {
+            if !broker.is_alive() {
+                broker.start(self.now, &self.outside, &self.network, &self.record);
+            }
+            broker.stop_splitting();
+            self.nodes.iter().for_each(|node| broker.connect_to(node.id, &self.outside));
+        }
+    }
+
+    fn await_quiet(
+        &mut self,
+        without_slaves: Option<&Name>,
+        silent_for: Duration,
+        is_within_the_hour: bool,
+    ) -> Result<(), String> {
+        let latest = self.now + QUIET_WITHIN + silent_for;
+        loop {
+            let drained = self.table().drains().map(|(name, _)| name.clone()).collect();
+            let causes = Causes { drained, without_slaves: without_slaves.cloned(), is_within_the_hour };
+            match self.find_noise(&causes, silent_for)? {
+                None => return Ok(()),
+                Some(noise) if self.now > latest => {
+                    return Err(format!("the cluster is not quiet within {QUIET_WITHIN:?}: {noise}"));
+                }
+                Some(_) => self.calm(POLL_INTERVAL)?,
+            }
+        }
+    }
+
+    fn find_noise(&mut self, causes: &Causes, silent_for: Duration) -> Result<Option<String>, String> {
+        if let Err(noise) = self.record.lock().noise.check(self.now, silent_for) {
+            return Ok(Some(noise));
+        }
+        for node in self.record.nodes() {
+            let reply =
+                self.node(node).ask(|running| async move { test_kit::alerts_and_marks(&running).await });
+            let (alerts, marks) = self.await_reply(reply.ok_or_else(|| format!("node {node} is down"))?)?;
+            if let Err(shown) = causes.check(&alerts, &marks) {
+                return Ok(Some(format!("node {node} shows {shown}")));
+            }
+        }
+        Ok(None)
+    }
+}

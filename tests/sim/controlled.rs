@@ -1,8 +1,9 @@
 //! Simulated brokers in controller mode, called replicas as in the controller.
 //!
-//! - `state`, `store`, `sets`: what a replica knows and stores.
+//! - `state`, `store`, `sets`, `topics`: what a replica knows and stores.
 //! - `sends`, `replication`: how messages are accepted, copied and acknowledged.
 //! - `migration`: groups that come from another controller.
+//! - `replacement`: replicas that return with a new id.
 //! - `link`, `protocol`: its connections to the nodes, and its requests to the controller.
 //! - `questions`: its answers to the controller.
 //! - `faults`: what happens to replicas during the fault phase.
@@ -12,11 +13,13 @@ mod link;
 mod migration;
 mod protocol;
 mod questions;
+mod replacement;
 mod replication;
 mod sends;
 mod sets;
 mod state;
 mod store;
+mod topics;
 
 pub(crate) use faults::{ReplicaFault, ReplicaFaults};
 pub(crate) use questions::Questions;
@@ -49,11 +52,15 @@ pub(crate) fn has_controller(seed: u64) -> bool {
     seed % 3 == 2
 }
 
+fn address_of(host_id: HostId) -> Name {
+    format!("10.2.0.{host_id}:10911").into()
+}
+
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Release {
     V533,
     #[default]
-    V550,
+    V551,
 }
 
 /// What all replicas of a run have in common.
@@ -90,6 +97,8 @@ pub(crate) struct Groups {
 /// A replica across all of its restarts.
 pub(crate) struct Replica {
     pub(crate) shared: Arc<Shared>,
+    /// It never starts again, and only keeps its index in use.
+    is_replaced: bool,
     seed: u64,
     processes: u64,
     nodes: BTreeSet<NodeId>,
@@ -122,31 +131,25 @@ impl Groups {
         let names: Vec<Name> = (0..sizes.len()).map(|number| format!("g{number}").into()).collect();
         let timeout = dice.ms(TIMEOUT_MS.0, TIMEOUT_MS.1);
         let settings = Settings {
-            release: dice.pick(&[Release::V533, Release::V550]).unwrap(),
+            release: dice.pick(&[Release::V533, Release::V551]).unwrap(),
             awaits_whole_set: dice.chance(85),
             min_in_sync: dice.pick(&[1, 1, 2]).unwrap(),
             in_sync_replicas: dice.pick(&[1, 2]).unwrap(),
             hides_epoch: dice.chance(20),
         };
         record.lock().log(Moment::ZERO, || format!("the groups {names:?} have {settings:?}"));
-        let replica = |(group, host_id): (&Name, HostId)| Replica {
-            shared: Arc::new(Shared {
+        let replica = |(group, host_id): (&Name, HostId)| {
+            let shared = Shared {
                 group: group.clone(),
-                address: format!("10.2.0.{host_id}:10911").into(),
+                address: address_of(host_id),
                 host_id,
                 timeout,
                 state: Mutex::new(State { settings, ..State::default() }),
                 clock,
                 network: Arc::clone(network),
                 record: Arc::clone(record),
-            }),
-            seed,
-            processes: 0,
-            nodes: BTreeSet::new(),
-            tasks: Vec::new(),
-            inbox: Vec::new(),
-            stalled_until: Moment::ZERO,
-            cut_until: BTreeMap::new(),
+            };
+            Replica::new(shared, seed)
         };
         let members = names.iter().zip(sizes).flat_map(|(name, size)| std::iter::repeat_n(name, *size));
         let replicas: Vec<_> = members.zip(FIRST_HOST_ID..).map(replica).collect();
@@ -155,13 +158,20 @@ impl Groups {
         Self { dice, names, replicas, timeout, lost_notices_percent, next_replication: Moment::ZERO }
     }
 
+    /// Returns the replicas that have not been replaced.
+    pub(crate) fn current(&self) -> impl Iterator<Item = &Replica> {
+        self.replicas.iter().filter(|replica| !replica.is_replaced)
+    }
+
     pub(crate) fn members<'a>(&'a self, group: &'a Name) -> impl Iterator<Item = &'a Replica> {
-        self.replicas.iter().filter(move |replica| replica.shared.group == *group)
+        self.current().filter(move |replica| replica.shared.group == *group)
     }
 
     /// Returns the index of the replica that has this id in a group.
     pub(crate) fn position(&self, group: &Name, id: i64) -> Option<usize> {
-        self.replicas.iter().position(|r| r.shared.group == *group && r.state().id == Some(id))
+        self.replicas
+            .iter()
+            .position(|r| !r.is_replaced && r.shared.group == *group && r.state().id == Some(id))
     }
 
     pub(crate) fn kill_slaves(&mut self, group: &Name) {
@@ -169,8 +179,9 @@ impl Groups {
         members.filter(|replica| replica.state().is_slave()).for_each(|slave| slave.die(true));
     }
 
-    /// Delivers notices and replicates messages.
+    /// Delivers notices, and replicates topics and messages.
     pub(crate) fn step(&mut self, now: Moment, record: &Record) {
+        self.copy_topics(now, record);
         let notices = std::mem::take(&mut record.lock().role_notices);
         for notice in notices {
             self.send(now, &notice, record);
@@ -185,7 +196,7 @@ impl Groups {
     }
 
     fn send(&mut self, now: Moment, notice: &RoleNotice, record: &Record) {
-        let target = self.replicas.iter_mut().find(|replica| replica.shared.address == notice.address);
+        let target = self.replicas.iter_mut().rfind(|replica| replica.shared.address == notice.address);
         let (Some(target), Some(view)) = (target, View::parse(&notice.command, &notice.command)) else {
             return record.violation(format!("invalid notice to {}: {:?}", notice.address, notice.command));
         };
@@ -233,13 +244,27 @@ impl Shared {
 }
 
 impl Replica {
+    fn new(shared: Shared, seed: u64) -> Self {
+        Self {
+            shared: Arc::new(shared),
+            is_replaced: false,
+            seed,
+            processes: 0,
+            nodes: BTreeSet::new(),
+            tasks: Vec::new(),
+            inbox: Vec::new(),
+            stalled_until: Moment::ZERO,
+            cut_until: BTreeMap::new(),
+        }
+    }
+
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         self.shared.state()
     }
 
     /// Starts a process, unless there is one.
     pub(crate) fn start(&mut self, host: &Host) {
-        if !self.tasks.is_empty() {
+        if !self.tasks.is_empty() || self.is_replaced {
             return;
         }
         self.processes += 1;

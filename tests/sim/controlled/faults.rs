@@ -20,6 +20,8 @@ pub(crate) enum ReplicaFault {
     DiesWithNode,
     LosesPower,
     LosesLog,
+    LosesDisk,
+    UpdatesTopic,
     Stops,
     Freezes,
     CutFromNode,
@@ -41,6 +43,8 @@ impl ReplicaFault {
         (Self::DiesWithNode, 1),
         (Self::LosesPower, 2),
         (Self::LosesLog, 1),
+        (Self::LosesDisk, 1),
+        (Self::UpdatesTopic, 5),
         (Self::Stops, 2),
         (Self::Freezes, 2),
         (Self::CutFromNode, 3),
@@ -121,7 +125,9 @@ impl ReplicaFaults {
     }
 
     fn inject(&mut self, world: &mut World) {
-        let all: Vec<usize> = (0..world.groups.replicas.len()).collect();
+        let all: Vec<usize> = (0..world.groups.replicas.len())
+            .filter(|index| !world.groups.replicas[*index].is_replaced)
+            .collect();
         let any = self.dice.pick(&all).unwrap();
         let master = world.master_of(&world.groups.replicas[any].shared.group);
         let index = master.filter(|_| self.dice.chance(60)).unwrap_or(any);
@@ -158,6 +164,11 @@ impl ReplicaFaults {
                 replicas[index].state().store.lose_log();
                 self.scheduled.push((until, Action::Start(index)));
             }
+            ReplicaFault::LosesDisk if is_upgraded => {
+                let successor = world.groups.replace(index, self.dice.chance(50));
+                self.scheduled.push((until, Action::Start(successor)));
+            }
+            ReplicaFault::UpdatesTopic => replicas[master.unwrap_or(any)].state().change_topic(world.now),
             ReplicaFault::Stops if replicas[index].state().is_running() => {
                 replicas[index].begin_shutdown();
                 let exit = world.now + self.dice.ms(1_500, 3_000);

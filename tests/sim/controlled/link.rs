@@ -14,7 +14,6 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::command::DataVersion;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
@@ -91,11 +90,7 @@ impl Shared {
 
     fn registration(&self) -> RemotingCommand {
         let state = self.state();
-        let counter = state.role_changes.cast_signed();
-        let state_version = if state.settings.hides_epoch { 0 } else { state.master_epoch().into() };
-        let version = DataVersion { counter, state_version, timestamp: 1_700_000_000_000 + counter };
-        let topics =
-            TopicTable::new(version, ["a", "b"].map(|suffix| (format!("{}_{suffix}", self.group), 4)));
+        let topics = TopicTable::new(state.topics.version, state.topics.queues(&self.group));
         self.header(&state).register(&self.ha_address(), &topics).with("enableActingMaster", "false")
     }
 

@@ -126,7 +126,7 @@ impl Groups {
             state.process.next_dial = now + self.dice.ms(200, 1_500);
             state.process.source.clone()
         };
-        let peer = self.replicas.iter().position(|other| Some(other.shared.ha_address()) == source);
+        let peer = self.replicas.iter().rposition(|other| Some(other.shared.ha_address()) == source);
         let Some(peer) = peer.filter(|peer| *peer != index && self.can_talk(now, index, *peer)) else {
             return;
         };
@@ -183,7 +183,7 @@ impl State {
         let sets = &mut self.process.sets;
         if self.process.slaves.remove(&id).is_some() && sets.local.contains(&id) {
             sets.propose(&sets.local - &BTreeSet::from([id]));
-            if self.settings.release == Release::V550 {
+            if self.settings.release == Release::V551 {
                 sets.local.remove(&id);
             }
         }

@@ -6,6 +6,7 @@ use super::replication::{Downstream, Upstream};
 use super::sends::Send;
 use super::sets::Sets;
 use super::store::Store;
+use super::topics::Topics;
 use crate::host::Moment;
 use raft::NodeId;
 use raft_namesrv::wire::RemotingCommand;
@@ -53,7 +54,7 @@ pub(crate) struct State {
     pub(super) settings: Settings,
     pub(crate) id: Option<i64>,
     pub(crate) store: Store,
-    /// The counter of its data version.
+    pub(super) topics: Topics,
     pub(super) role_changes: u64,
     /// No promotion completes before this time.
     pub(super) indexing_until: Moment,
@@ -82,6 +83,9 @@ pub(super) struct Process {
     parked: Option<Vec<Waker>>,
     /// `haServerAddr` in the last answer to a registration.
     pub(super) source: Option<String>,
+    /// The source that has yet to answer a request for its topics.
+    pub(super) asked_for_topics: Option<String>,
+    pub(super) next_copy: Moment,
     pub(super) upstream: Option<Upstream>,
     pub(super) next_dial: Moment,
     /// Its last handshake showed that its store does not fit its source's.
@@ -181,7 +185,7 @@ impl State {
         if let Some(role) = self.process.next_role.take_if(|role| is_ready || Some(role.master) != self.id) {
             self.process.role = Some(role);
             self.role_changes += 1;
-            self.order_all(|| Order::Register);
+            self.advance_version(now);
         }
     }
 }

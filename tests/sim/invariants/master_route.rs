@@ -10,17 +10,23 @@ use storage::{Position, RouteInfo};
 pub(crate) struct MasterRoute {
     /// The registrations that took id 0 while the controller was off.
     unchecked: BTreeSet<Position>,
+    /// The registrations that have had id 0 by right. Removing a dead replica from its group does not end them.
+    entitled: BTreeSet<Position>,
 }
 
 impl MasterRoute {
     pub(crate) fn check(&mut self, table: &RouteInfo) -> Result<(), String> {
         for (name, group) in table.controlled_groups() {
             let Some(routed) = table.group(name).and_then(|routed| routed.master()) else { continue };
+            let incarnation = table.registered_at(name, routed).unwrap().incarnation;
             let is_entitled = match group.master_address() {
                 Some(master) => master == routed,
-                None => group.sync_state_set.iter().any(|id| group.address(*id) == Some(routed)),
+                None => {
+                    self.entitled.contains(&incarnation)
+                        || group.sync_state_set.iter().any(|id| group.address(*id) == Some(routed))
+                }
             };
-            let incarnation = table.registered_at(name, routed).unwrap().incarnation;
+            self.entitled.extend(is_entitled.then_some(incarnation));
             if !is_entitled && !table.is_controller() {
                 self.unchecked.insert(incarnation);
             }

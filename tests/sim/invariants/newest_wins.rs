@@ -1,11 +1,13 @@
 //! A late request never overrides a newer one, and an acknowledged topic change is applied.
 //!
 //! In the simulation, version counters only increase, even across restarts, and a topic's queue count is the
-//! counter of its last change. So neither may decrease while the broker stays in the table.
+//! counter of its last change. So neither may decrease while the broker stays in the table. The exception is a
+//! replica that has copied a lower version, or has lost its disk.
 
 use crate::identity::{Identity, TOPICS, Version, topic};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::RouteInfo;
+use storage::command::Name;
 use storage::route_info::BrokerKey;
 
 #[derive(Default)]
@@ -16,6 +18,8 @@ pub(crate) struct NewestWins {
     brokers: BTreeMap<BrokerKey, Registered>,
     /// The versions that a broker has sent with an old table. A later registration may have to bring their change.
     pub(crate) old_tables: BTreeSet<(BrokerKey, i64)>,
+    /// The addresses at which the counter has decreased.
+    pub(crate) set_back: BTreeSet<Name>,
     /// Acknowledged incremental registrations that were checked.
     pub(crate) increments: u64,
 }
@@ -48,7 +52,7 @@ impl NewestWins {
         }
         self.index = index;
         let mut before = std::mem::take(&mut self.brokers);
-        for (key, live) in table.live_brokers() {
+        for (key, live) in table.live_brokers().filter(|(key, _)| !self.set_back.contains(&key.address)) {
             let count = |number| {
                 table.queue(&topic(&live.broker, number), &live.broker).map_or(0, |queues| queues.read)
             };

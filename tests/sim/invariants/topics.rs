@@ -2,24 +2,32 @@
 //! table's version covers never brings a deleted topic back.
 
 use crate::brokers::Broker;
+use crate::controlled::Groups;
 use crate::identity::{Identity, Version};
 use std::collections::BTreeMap;
 use storage::RouteInfo;
+use storage::command::Name;
 use storage::route_info::BrokerKey;
 
 pub(crate) fn check_converged(brokers: &[Broker], table: &RouteInfo) -> Result<(), String> {
     for (master, version) in brokers.iter().flat_map(Broker::masters) {
-        let count = |topic: &str| u64::try_from(table.queue(topic, &master.name).unwrap().read).unwrap();
-        let name = master.name.as_str().into();
-        let topics = table.topics_of([&name]).into_iter();
-        let routed: BTreeMap<_, _> = topics.map(|topic| (topic.to_string(), count(topic))).collect();
-        let actual = master.queues(version);
-        if routed != actual {
-            return Err(format!(
-                "{} has the queues {actual:?}, but the table has {routed:?}",
-                master.key.address
-            ));
-        }
+        check_routed(&master.name.as_str().into(), &master.queues(version), table)?;
+    }
+    Ok(())
+}
+
+/// Like [`check_converged`], for the controlled groups.
+pub(crate) fn check_groups(groups: &Groups, table: &RouteInfo) -> Result<(), String> {
+    let mut masters = groups.current().filter(|replica| replica.state().is_master());
+    masters.try_for_each(|master| check_routed(&master.shared.group, &master.queues(), table))
+}
+
+fn check_routed(name: &Name, actual: &BTreeMap<String, u64>, table: &RouteInfo) -> Result<(), String> {
+    let count = |topic: &str| u64::try_from(table.queue(topic, name).unwrap().read).unwrap();
+    let routed: BTreeMap<_, _> =
+        table.topics_of([name]).into_iter().map(|topic| (topic.to_string(), count(topic))).collect();
+    if routed != *actual {
+        return Err(format!("the master of {name} has the queues {actual:?}, but the table has {routed:?}"));
     }
     Ok(())
 }

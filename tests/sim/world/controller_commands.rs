@@ -7,6 +7,7 @@ use raft_namesrv::test_kit;
 use serde_json::Value;
 use std::time::Duration;
 use storage::command::{Change, Command, Name, Origin, UpdateSettings};
+use storage::controller::GroupPhase;
 use storage::directives::Directive;
 use tokio::time::Instant;
 
@@ -66,7 +67,8 @@ impl World {
 
     /// Does what the manual says about stores that do not repair themselves. Returns whether there was one.
     pub(super) fn repair_stores(&mut self) -> bool {
-        let mut has_acted = self.groups.unblock(&self.outside);
+        let mut has_acted = self.groups.clean_old_ids(&self.table(), self.leader(), &self.outside);
+        has_acted |= self.groups.unblock(&self.outside);
         for group in self.groups.names.clone() {
             let view = self.record.lock().epochs.newest(&group);
             let is_member = |id: Option<i64>| id.is_some_and(|id| view.set.contains(&id));
@@ -78,7 +80,10 @@ impl World {
                 is_member(state.id) && state.store.flaw.is_none() && state.store.log.len() >= shortest
             });
             drop(states);
-            if view.master.is_none() && !has_intact_member {
+            // Nothing else replaces the master of an imported group.
+            let is_master_gone = self.table().controlled_group(&group).phase == GroupPhase::Imported
+                && self.master_of(&group).is_none();
+            if view.master.is_none() && !has_intact_member || is_master_gone {
                 self.elect(self.leader(), group, None, true);
                 has_acted = true;
                 continue;

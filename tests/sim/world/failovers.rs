@@ -34,6 +34,12 @@ impl World {
         self.groups.position(group, master)
     }
 
+    fn slave_of(&self, group: &Name) -> Option<usize> {
+        let view = self.record.lock().epochs.newest(group);
+        let mut slaves = view.set.iter().filter(|id| Some(**id) != view.master);
+        slaves.find_map(|id| self.groups.position(group, *id))
+    }
+
     /// Advances the groups, and checks their health and their messages.
     pub(super) fn check_groups(&mut self) {
         if self.groups.replicas.is_empty() {
@@ -47,7 +53,7 @@ impl World {
             && self.older_copy.is_none()
             && !self.nodes.iter().any(|node| node.is_stopping())
             && self.nodes.iter().all(|node| node.is_ready());
-        for replica in &self.groups.replicas {
+        for replica in self.groups.current() {
             let reaches = |node| self.is_running(node) && self.network.linked(node, replica.shared.host_id);
             observed.healthy.sample(self.now, replica, &roster, reaches, is_undisturbed);
         }
@@ -94,8 +100,7 @@ impl World {
                 continue;
             }
             let is_protected = |address| self.record.lock().healthy.is_protected(address);
-            let all_protected =
-                self.groups.replicas.iter().all(|replica| is_protected(&replica.shared.address));
+            let all_protected = self.groups.current().all(|replica| is_protected(&replica.shared.address));
             match failover::check_settled(&self.groups, &self.nodes) {
                 Err(missing) if self.now > latest => {
                     return Err(format!("the groups did not settle {when} within {within:?}: {missing}"));
@@ -113,6 +118,10 @@ impl World {
         let mut dice = Dice::of(seed, "failovers", 0);
         self.await_groups("after the faults")?;
         self.await_acknowledgments()?;
+        if dice.chance(25) {
+            self.replace_slave(&group, &mut dice)?;
+        }
+        self.groups.clean_old_ids(&self.table(), self.leader(), &self.outside);
         match dice.within(0, 5) {
             0 => self.cut_master_off_from_leader(&group)?,
             1 => self.kill_only_copy(&group)?,
@@ -125,15 +134,19 @@ impl World {
             1 => self.switch_over(&group, &mut dice)?,
             _ => {}
         }
-        let failures = [Failure::Killed, Failure::Killed, Failure::Vanished, Failure::Hung];
-        self.replace_master(&group, dice.pick(&failures).unwrap())
+        let failures = [Failure::Killed, Failure::Killed, Failure::Vanished, Failure::Hung, Failure::Hung];
+        self.replace_master(&group, dice.pick(&failures).unwrap(), &mut dice)
     }
 
-    fn replace_master(&mut self, group: &Name, failure: Failure) -> Result<(), String> {
+    fn replace_master(&mut self, group: &Name, failure: Failure, dice: &mut Dice) -> Result<(), String> {
         let before = self.record.lock().epochs.newest(group);
         let Some(master) = self.master_of(group) else { return Ok(()) };
         // The nodes must have trusted disconnects when they got the last heartbeat.
         let is_trusted = self.record.lock().reachability.disconnects_are_trusted(self.now - OBSERVE_FOR);
+        if dice.chance(50) {
+            // Neither a node nor a slave hears of this in time.
+            self.groups.replicas[master].state().change_topic(self.now);
+        }
         let mut silence = self.groups.timeout;
         match failure {
             Failure::Killed if is_trusted => {
@@ -152,6 +165,7 @@ impl World {
             }
             self.step()?;
         }
+        self.calm(dice.ms(0, 1_500))?;
         self.groups.replicas[master].wake();
         self.groups.replicas[master].start(&self.outside);
         Ok(())
@@ -166,15 +180,17 @@ impl World {
         Ok(())
     }
 
+    /// A slave returns with an empty disk and a new id.
+    fn replace_slave(&mut self, group: &Name, dice: &mut Dice) -> Result<(), String> {
+        let Some(slave) = self.slave_of(group) else { return Ok(()) };
+        let successor = self.groups.replace(slave, dice.chance(60));
+        self.groups.replicas[successor].start(&self.outside);
+        self.await_groups("after a slave was replaced")
+    }
+
     /// A slave dies just as the master proposes it, and stays dead until the group works without it.
     fn kill_newcomer(&mut self, group: &Name, dice: &mut Dice) -> Result<(), String> {
-        let view = self.record.lock().epochs.newest(group);
-        let slave = view
-            .set
-            .iter()
-            .find(|id| Some(**id) != view.master)
-            .and_then(|id| self.groups.position(group, *id));
-        let Some((master, slave)) = self.master_of(group).zip(slave) else { return Ok(()) };
+        let Some((master, slave)) = self.master_of(group).zip(self.slave_of(group)) else { return Ok(()) };
         self.groups.replicas[slave].stall_until(self.now + SET_SHRINKS_WITHIN);
         let latest = self.now + 2 * SET_SHRINKS_WITHIN;
         while self.now < latest && !self.groups.replicas[master].state().has_newcomer() {

@@ -13,6 +13,8 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 const PROBING_HOST: HostId = 99;
 /// Time for stalled writes and lost packets to arrive, and for the nodes to catch up.
 pub(super) const SETTLES_WITHIN: Duration = SLOW_WRITE_MAX.saturating_mul(3);
+/// A node opens its channels to a distant member in the course of three link probes.
+const CONNECTED_WITHIN: Duration = Duration::from_secs(27);
 const STOPS_WITHIN: Duration = Duration::from_secs(5);
 
 impl World {
@@ -21,7 +23,8 @@ impl World {
         // A leader that hears too late who is ready may hand over to any voter.
         let lost_permille = std::mem::take(&mut self.network.lock().conditions.lost_permille);
         self.nodes.iter().for_each(|node| node.disk.set_steady(true));
-        self.calm(SETTLES_WITHIN)?;
+        let is_distant = !self.network.lock().node_distance.is_zero();
+        self.calm(if is_distant { CONNECTED_WITHIN } else { SETTLES_WITHIN })?;
 
         let leader = self.leaders().next().ok_or("a healthy cluster has no leader")?;
         let mut followers: Vec<NodeId> = self.others(leader).collect();

@@ -3,6 +3,8 @@
 use super::World;
 use crate::dice::Dice;
 use crate::invariants::quiet::Causes;
+use crate::invariants::topics;
+use crate::wall_clock::SKEW_MAX_MS;
 use raft_namesrv::test_kit;
 use std::time::Duration;
 use storage::command::Name;
@@ -30,8 +32,12 @@ impl World {
         self.record.lock().noise.listen(self.now);
         self.await_progress("after all brokers returned", limit)?;
         self.await_quiet(without_slaves.as_ref(), silent_for, true)?;
-        // What lasts that long goes by the wall clock, so the hour need not be simulated.
-        self.record.lock().wall_clock.advance(Duration::from_secs(3_600));
+        self.await_check("in a quiet cluster", limit, |world| {
+            topics::check_groups(&world.groups, &world.table())
+        })?;
+        // What lasts that long goes by the wall clock, so the hour need not be simulated. A node may have
+        // gone on correcting its clock for a few seconds.
+        self.record.lock().wall_clock.advance(Duration::from_millis(3_600_000 + SKEW_MAX_MS));
         self.await_quiet(without_slaves.as_ref(), silent_for, false)
     }
 

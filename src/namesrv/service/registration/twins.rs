@@ -1,6 +1,7 @@
 //! Notices two processes with the same cluster, name, id and address. The tables cannot tell them apart, and the
 //! history shows nothing. But each repeats its own registration, and finds the other's data version in the table.
 
+use crate::liveness::SessionId;
 use crate::namesrv::health::CONFLICT_ENDED_AFTER_MS;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,20 +19,27 @@ const ENDED_AFTER: Duration = Duration::from_millis(CONFLICT_ENDED_AFTER_MS);
 #[derive(Debug, Default)]
 pub(super) struct Twins(Mutex<BTreeMap<(BrokerKey, u128), Repeats>>);
 
+/// A connection, and the number of a request on it.
+type RequestId = (SessionId, u64);
+
 #[derive(Debug)]
 struct Repeats {
+    request: RequestId,
     host: IpAddr,
     count: u32,
     last: Instant,
 }
 
 impl Twins {
-    pub(super) fn note(&self, broker: &BrokerKey, digest: u128, host: IpAddr) {
+    /// A request counts once, however often changes to its group make the node compare it again.
+    pub(super) fn note(&self, broker: &BrokerKey, digest: u128, host: IpAddr, request: RequestId) {
         let (mut bodies, last, key) = (self.0.lock(), Instant::now(), (broker.clone(), digest));
         bodies.retain(|_, repeats| last < repeats.last + ENDED_AFTER);
-        let count = bodies.remove(&key).map_or(0, |repeats| repeats.count).saturating_add(1);
+        let count = bodies
+            .remove(&key)
+            .map_or(1, |seen| seen.count.saturating_add(u32::from(seen.request != request)));
         if bodies.len() < BODIES_MAX {
-            bodies.insert(key, Repeats { host, count, last });
+            bodies.insert(key, Repeats { request, host, count, last });
         }
     }
 
@@ -57,9 +65,11 @@ mod tests {
     async fn only_a_body_that_keeps_finding_another_version_counts() {
         let (twins, broker) = (Twins::default(), BrokerKey { cluster: "c".into(), address: "a:1".into() });
         let host = |n: u8| IpAddr::from([10, 0, 0, n]);
-        (0..9).for_each(|digest| twins.note(&broker, digest, host(1)));
+        (0..9).for_each(|digest| twins.note(&broker, digest, host(1), (SessionId(1), 0)));
         assert!(twins.current().is_empty(), "a busy broker has delayed copies");
-        (0..3).for_each(|_| twins.note(&broker, 77, host(2)));
+        (0..3).for_each(|_| twins.note(&broker, 55, host(1), (SessionId(1), 1)));
+        assert!(twins.current().is_empty(), "one delayed copy is compared several times");
+        (0..3).for_each(|number| twins.note(&broker, 77, host(2), (SessionId(2), number)));
         assert_eq!(twins.current()[&broker], [host(1), host(2)].into());
         tokio::time::advance(ENDED_AFTER).await;
         assert!(twins.current().is_empty());

@@ -162,7 +162,8 @@ impl PendingRegistration {
             (&live.broker, live.id) == (&sent.broker, sent.id) && live.data_version != sent.data_version
         });
         if is_replaced && self.sender.claim(key).is_some_and(|last| last.digest == digest) {
-            self.registrar.twins.note(key, digest, self.sender.session.ip);
+            let session = &self.sender.session;
+            self.registrar.twins.note(key, digest, session.ip, (session.id, self.sender.number));
         }
     }
 

@@ -183,7 +183,8 @@ impl Fleet {
     /// Returns the addresses in the first group that are due a notice.
     fn notify(&mut self, now: u64, sightings: &[Sighting]) -> String {
         let survey = self.survey(now, sightings);
-        let due = self.notifier.due(&Observed::new(&self.table, &self.names[0], &survey), ms(now));
+        let due =
+            self.notifier.due(&Observed::new(&self.table, &self.names[0], &survey), &self.table, ms(now));
         due.iter().map(|(address, _)| &**address).collect::<Vec<_>>().join(" ")
     }
 }
@@ -424,6 +425,18 @@ fn broker_that_ignores_its_notice_delays_the_next_only_briefly() {
     let mut fleet = after_switchover();
     let sightings = [heard(1, 0), heard(2, 0), heard(3, 0)];
     assert_eq!([0, 499, 500, 1_000].map(|now| fleet.notify(now, &sightings)), ["b2", "", "b3", "b2 b1"]);
+}
+
+#[test]
+fn epoch_that_ends_during_a_survey_is_not_announced() {
+    let mut fleet = after_switchover();
+    let survey = fleet.survey(0, &[heard(3, 0)]);
+    let seen = Observed::new(&fleet.table, &fleet.names[0], &survey);
+    for master in [None, Some(1), Some(3)] {
+        let current = Fleet::new(1, &ControlledGroup { master, master_epoch: 3, ..three() }).table;
+        assert_eq!(fleet.notifier.due(&seen, &current, ms(0)).len(), 0, "{master:?}");
+    }
+    assert_eq!(fleet.notifier.due(&seen, &fleet.table, ms(0)).len(), 1);
 }
 
 #[test]

@@ -9,6 +9,7 @@ use super::replies;
 use crate::remoting::wire::RemotingCommand;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use storage::RouteInfo;
 use storage::command::Name;
 use storage::controller::GroupPhase;
 
@@ -61,13 +62,19 @@ impl Notifier {
         }
     }
 
-    /// Returns the notices that are due in a group, with their target addresses.
+    /// Returns the notices that are due in a group, with their target addresses. `seen` may be older than the
+    /// `current` tables.
     pub(in crate::controller) fn due(
         &mut self,
         seen: &Observed<'_>,
+        current: &RouteInfo,
         now: Duration,
     ) -> Vec<(Name, RemotingCommand)> {
         let group = &*seen.group;
+        // A master that has restarted meanwhile would resume the old epoch, perhaps with a shorter log.
+        if current.controlled_group(seen.broker).master_epoch != group.master_epoch {
+            return Vec::new();
+        }
         let fresh = || Announcement { master_epoch: group.master_epoch, since: now, sent: BTreeMap::new() };
         let announcement = self.groups.entry(seen.broker.clone()).or_insert_with(fresh);
         if announcement.master_epoch != group.master_epoch {

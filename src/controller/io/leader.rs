@@ -169,7 +169,7 @@ impl Controller {
     }
 
     fn notify(&self, term: &mut Term, seen: &Observed<'_>, now: Duration) {
-        for notice in term.notifier.due(seen, now) {
+        for notice in term.notifier.due(seen, &self.node.table(), now) {
             // A dropped notice is repeated like any other that has no effect.
             drop(self.outbox.try_send(notice));
         }

@@ -179,11 +179,10 @@ fn find_alerts(nodes: &[NodeView]) -> Vec<AlertView> {
                 AlertKey::NoLeader | AlertKey::Unreached if is_explained => {}
                 AlertKey::LinkTo { node, .. } if links::is_explained(&all, status, node) => {}
                 // All links to one node share a key, and the text names each.
-                AlertKey::LinkTo { .. }
-                    if let Some(first) = alerts.iter_mut().find(|first| first.key == said.key) =>
-                {
-                    first.text = format!("{}; {}", first.text, said.text);
-                }
+                AlertKey::LinkTo { .. } => match alerts.iter_mut().find(|first| first.key == said.key) {
+                    Some(first) => first.text = format!("{}; {}", first.text, said.text),
+                    None => alerts.push(said),
+                },
                 _ => alerts.push(said),
             }
         }

@@ -9,8 +9,10 @@ use raft_namesrv::test_kit;
 use std::time::Duration;
 use storage::command::Name;
 
-/// The alert about a refused plain master is the slowest to end, after 90 s.
+/// The alert about a refused plain master lasts 90 s. A refusal must end before the broker expires, after 120 s.
 const QUIET_WITHIN: Duration = Duration::from_secs(100);
+/// For the alerts that last minutes by design.
+const FORGOTTEN_WITHIN: Duration = Duration::from_secs(130);
 /// Long enough for two registrations on each connection.
 const SILENT_FOR: Duration = Duration::from_secs(7);
 /// Role notices slow down to one a minute, so a few runs with the controller listen for longer.
@@ -61,14 +63,15 @@ impl World {
         silent_for: Duration,
         is_within_the_hour: bool,
     ) -> Result<(), String> {
-        let latest = self.now + QUIET_WITHIN + silent_for;
+        let within = if is_within_the_hour { QUIET_WITHIN } else { FORGOTTEN_WITHIN };
+        let latest = self.now + within + silent_for;
         loop {
             let drained = self.table().drains().map(|(name, _)| name.clone()).collect();
             let causes = Causes { drained, without_slaves: without_slaves.cloned(), is_within_the_hour };
             match self.find_noise(&causes, silent_for)? {
                 None => return Ok(()),
                 Some(noise) if self.now > latest => {
-                    return Err(format!("the cluster is not quiet within {QUIET_WITHIN:?}: {noise}"));
+                    return Err(format!("the cluster is not quiet within {within:?}: {noise}"));
                 }
                 Some(_) => self.calm(POLL_INTERVAL)?,
             }

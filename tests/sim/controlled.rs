@@ -206,6 +206,7 @@ impl Groups {
         observed.record_verdict(verdict);
         let arrives = !self.dice.chance(self.lost_notices_percent)
             && target.state().process.is_listening
+            && target.state().id.is_some()
             && target.shared.network.linked(notice.node, target.shared.host_id);
         observed.log(now, || format!("notice to {} (arrives: {arrives}): {view:?}", notice.address));
         if arrives {

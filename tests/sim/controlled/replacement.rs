@@ -33,6 +33,7 @@ impl Groups {
         let (record, successor) = (Arc::clone(&shared.record), Replica::new(shared, old.seed));
         record.occurred(if keeps_address { "new id at the old address" } else { "new id at a new address" });
         record.lock().newest.set_back.insert(old.shared.address.clone());
+        record.lock().healthy.replaced.extend(old.state().id.map(|id| (old.shared.group.clone(), id)));
         self.replicas.push(successor);
         record.lock().replicas = self.current().map(|replica| Arc::downgrade(&replica.shared)).collect();
         self.replicas.len() - 1

@@ -11,7 +11,7 @@ use crate::controlled::Replica;
 use crate::host::Moment;
 use crate::roster::Roster;
 use raft::NodeId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::command::Name;
 use storage::controller::{ControlledGroup, ElectionReason, GroupChange};
@@ -25,6 +25,8 @@ const RECONNECTED_WITHIN: Duration = Duration::from_secs(3);
 pub(crate) struct HealthyMaster {
     /// By address. A replica that is not healthy has no entry.
     replicas: BTreeMap<Name, Standing>,
+    /// The groups and ids of replicas that are gone for good. A healthy one may have their address.
+    pub(crate) replaced: BTreeSet<(Name, i64)>,
     /// Added to [`CLEARED_WITHIN`] to allow for slow disks and packet loss.
     pub(crate) extra_time: Duration,
 }
@@ -86,8 +88,9 @@ impl HealthyMaster {
             GroupChange::MasterLost { .. } => true,
             _ => false,
         };
+        let is_replaced = before.master.is_some_and(|id| self.replaced.contains(&(group.clone(), id)));
         match before.master_address() {
-            Some(master) if deposes && self.is_protected(master) => {
+            Some(master) if deposes && !is_replaced && self.is_protected(master) => {
                 Err(format!("the healthy master {master} of {group} was deposed: {change}"))
             }
             _ => Ok(()),

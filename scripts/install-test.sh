@@ -83,7 +83,7 @@ try_embed() {
   check 'a crate that embeds nodes builds' cargo build
   go_on
   check '  without the dependencies of the command line' has_no_cli_dependency
-  check '  and runs the example' prints '^node 3 at revision' target/debug/embedder
+  check '  and runs the example' prints '^node [123]: orders is on broker-a' target/debug/embedder
   cd "$work"
 }
 

@@ -7,7 +7,8 @@ use serde_json::{Map, Value};
 use std::path::Path;
 use std::process::{Command, Output};
 
-const PROBE: &str = "probe";
+/// Not a name, because `bindAddress` would wait for DNS on a machine that is offline.
+const PROBE: &str = "192.0.2.77";
 
 #[test]
 fn settings_and_variables_are_kept() {

@@ -19,6 +19,7 @@ mod discovery;
 mod docs;
 mod drain;
 mod failure;
+mod free_ports;
 mod help;
 mod http;
 mod identity;

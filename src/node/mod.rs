@@ -26,7 +26,7 @@ pub(crate) use added_settings::AddedSettings;
 pub use addresses::Advertised;
 pub use error::RunError;
 pub use listeners::Listeners;
-pub(crate) use open_files::spare_files;
 pub use open_files::{fit_open_files, raise_open_files};
+pub(crate) use open_files::{raise_low_open_files, spare_files};
 pub use options::{DIRECTORY_ID_KEY, NodeConfig};
 pub use running::RunningNode;

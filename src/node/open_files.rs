@@ -3,6 +3,7 @@
 
 use super::{NodeConfig, RunError};
 use crate::limits::UPSTREAM_CONNECTIONS_MAX;
+use crate::util::platform::OPEN_MAX;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use storage::log::LogOptions;
 
@@ -14,15 +15,30 @@ const RESERVED_FILES: u64 = 120;
 const MORE_SEGMENTS: u64 = 8;
 /// The minimum number of file descriptors that a node needs for connections.
 const CONNECTION_FILES_MIN: u64 = 16;
+/// The default soft limit of Linux.
+const USUAL_LIMIT: u64 = 1_024;
 const WHAT_TO_DO: &str = "raise `ulimit -n` (systemd: LimitNOFILE=, Docker: --ulimit nofile=)";
 
-/// Raises the open-file limit to the hard limit, and returns the limit in effect.
+/// Raises the open-file limit to the hard limit, or to 10,240 if there is none. Returns the limit in effect.
 #[must_use]
 pub fn raise_open_files() -> u64 {
     let limit = getrlimit(Resource::Nofile);
-    let raised = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
-    let now = if raised.is_ok() { limit.maximum } else { limit.current };
-    now.unwrap_or(u64::MAX)
+    raise_to(limit, limit.maximum.unwrap_or(OPEN_MAX))
+}
+
+/// Raises a limit that is too low for a few test clusters, such as the default of macOS.
+pub(crate) fn raise_low_open_files() {
+    let limit = getrlimit(Resource::Nofile);
+    if limit.current.is_some_and(|files| files < USUAL_LIMIT) {
+        raise_to(limit, limit.maximum.map_or(OPEN_MAX, |hard| hard.min(OPEN_MAX)));
+    }
+}
+
+fn raise_to(limit: Rlimit, files: u64) -> u64 {
+    let current = limit.current.unwrap_or(u64::MAX);
+    let is_raised =
+        current < files && setrlimit(Resource::Nofile, Rlimit { current: Some(files), ..limit }).is_ok();
+    if is_raised { files } else { current }
 }
 
 /// Lowers the connection limits to fit an open-file limit of `files`. Returns a warning to log if clients and

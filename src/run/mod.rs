@@ -19,7 +19,7 @@ use crate::admin;
 use crate::node::data_directory::{self, DataDirectory};
 use crate::node::{DIRECTORY_ID_KEY, Listeners, NodeConfig, RunError, RunningNode};
 use crate::security::credentials::{Credentials, TlsMode};
-use crate::server::dual_stack;
+use crate::server::{ClientPort, dual_stack};
 use assembly::{Assembled, Machine, Parts, assemble};
 use background::BackgroundTasks;
 use consensus_runtime::{ConsensusRuntime, adopt};
@@ -115,7 +115,8 @@ impl Started {
     }
 }
 
-async fn start(host: Host, mut config: NodeConfig, listeners: Listeners) -> Result<Started, RunError> {
+async fn start(host: Host, mut config: NodeConfig, mut listeners: Listeners) -> Result<Started, RunError> {
+    listeners.clients.keep();
     let runtime: Arc<dyn Runtime> = Arc::new(SystemRuntime);
     let credentials = load_credentials(&mut config)?;
     let peer_address = local(&listeners.peers)?;

@@ -1,6 +1,7 @@
-//! The listening socket, which stays bound while the node runs and listens only while it is ready.
+//! The listening socket, which listens only while the node is ready. On Linux, it stays bound in between.
 
 use super::socket::{self, ClientStream};
+use crate::util::platform::BOUND_PORT_REFUSES;
 use std::io;
 use std::net::SocketAddr;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -23,7 +24,7 @@ pub trait ClientPort: Send + 'static {
     /// Another process has taken the port.
     fn listen(&mut self) -> io::Result<Self::Listener>;
 
-    /// Reserves the port again after its listener was dropped.
+    /// Makes a port without a listener refuse connections, and reserves it if the system can do both.
     fn keep(&mut self);
 }
 
@@ -36,11 +37,11 @@ pub trait ClientListener: Send + Sync {
     fn accept(&self) -> impl Future<Output = io::Result<(Self::Stream, SocketAddr)>> + Send;
 }
 
-/// A port that this process has bound. It refuses connections until the server listens.
+/// A port that this process has bound. It accepts no connections until the server listens.
 #[derive(Debug)]
 pub struct Port {
     address: SocketAddr,
-    /// `None` while the server is listening, or if the port could not be bound again afterward.
+    /// `None` while the server is listening, or if the port could not be kept.
     reserved: Option<TcpSocket>,
 }
 
@@ -77,6 +78,10 @@ impl ClientPort for Port {
     }
 
     fn keep(&mut self) {
+        if !BOUND_PORT_REFUSES {
+            self.reserved = None;
+            return;
+        }
         // If another process got there first, the next `listen` reports it.
         self.reserved = self.reserved.take().or_else(|| reserve(self.address).ok());
     }
@@ -133,6 +138,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs bound ports that refuse connections")]
     async fn port_stays_bound_and_accepts_only_while_listening() {
         let mut port = Port::bind(any()).unwrap();
         let at = port.address();
@@ -157,6 +163,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
     async fn backlog_holds_hundreds_of_connections() {
         let mut port = Port::bind(any()).unwrap();
         let _listener = port.listen().unwrap();

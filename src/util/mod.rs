@@ -8,5 +8,6 @@ pub(crate) mod dns;
 pub(crate) mod manual;
 pub(crate) mod near_miss;
 pub(crate) mod phrases;
+pub(crate) mod platform;
 pub(crate) mod printable;
 pub(crate) mod text;

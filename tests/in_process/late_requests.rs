@@ -335,6 +335,7 @@ async fn a_newer_version_does_not_undo_a_later_topic_registration() {
 }
 
 #[tokio::test(start_paused = true)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs POLLRDHUP")]
 async fn close_that_arrives_with_a_request_counts_before_it_is_read() {
     let nodes = simulated::cluster(1).await;
     let _alive = registered(&nodes, 0, &at("alive:1", 0)).await;

@@ -19,6 +19,8 @@ mod lost_leader;
 mod nodes;
 mod overrides;
 mod own_process;
+#[path = "../processes/support/ports.rs"]
+mod ports;
 mod public_paths;
 mod readiness;
 mod reads;

@@ -6,13 +6,13 @@
 
 pub(crate) mod simulated;
 
+use crate::ports::free_address;
 use raft::Timing;
 use raft_namesrv::server::{Listening, Port};
 use raft_namesrv::service::Ready;
 use raft_namesrv::{Listeners, LocalCluster, NodeBuilder, NodeConfig, RunError, RunningNode, run};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use storage::ClusterVersion;
 use storage::command::ClusterEvent;
@@ -441,17 +441,10 @@ pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     }
 }
 
-/// Returns port 0 on a loopback address that is unique in this process, so that no other test can bind a
-/// node's port while the node is down.
-fn own_address() -> SocketAddr {
-    static NEXT: AtomicU32 = AtomicU32::new(Ipv4Addr::new(127, 1, 0, 1).to_bits());
-    SocketAddr::from((Ipv4Addr::from_bits(NEXT.fetch_add(1, Ordering::Relaxed)), 0))
-}
-
 fn client_port() -> Port {
-    Port::bind(own_address()).unwrap()
+    Port::bind(free_address().parse().unwrap()).unwrap()
 }
 
 async fn free_port() -> TcpListener {
-    TcpListener::bind(own_address()).await.unwrap()
+    TcpListener::bind(free_address()).await.unwrap()
 }

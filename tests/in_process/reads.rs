@@ -147,6 +147,7 @@ const ROUNDS: usize = 20;
 /// Repeated restarts on the same ports and directory leak nothing and lose no data. Runs in a child process,
 /// so that other tests do not affect the file and thread counts.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn restarts_keep_all_data_and_leak_nothing() {
     crate::own_process::run(|| {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();

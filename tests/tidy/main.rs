@@ -2,6 +2,8 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod attributes;
+// The script needs a newer Bash than that of macOS.
+#[cfg(target_os = "linux")]
 mod ci;
 mod frozen_types;
 mod module_graph;

@@ -150,6 +150,7 @@ mod tests {
     use std::thread;
 
     #[tokio::test(flavor = "multi_thread")]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs a niceness per thread")]
     async fn background_work_runs_at_low_priority() {
         let own = niceness();
         assert_eq!(background(niceness).await.unwrap(), POOL_NICENESS.max(own));

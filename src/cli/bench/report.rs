@@ -75,7 +75,12 @@ impl Usage {
     pub(super) fn of(pids: &[u32]) -> Result<Self, Failure> {
         let mut usage = Self::default();
         for pid in pids {
-            let unknown = || Failure::refused(format!("--pid {pid}: no such process on this machine"));
+            let why = if cfg!(target_os = "linux") {
+                "no such process on this machine"
+            } else {
+                "this needs Linux; leave it out"
+            };
+            let unknown = || Failure::refused(format!("--pid {pid}: {why}"));
             usage.add(*pid).ok_or_else(unknown)?;
         }
         Ok(usage)

@@ -1,19 +1,13 @@
 //! Chooses the ports and the directory of `dev`.
 
 use super::Args;
+use crate::cli::free_ports::{BLOCK, free_block};
 use crate::cli::{Failure, output};
-use crate::node::config::{HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
-use crate::server::Port;
+use crate::util::platform::FREE_PORTS;
 use crate::util::text;
-use std::net::{Ipv4Addr, TcpListener};
-use std::ops::Range;
+use std::net::TcpListener;
 use std::path::Path;
 use tempfile::TempDir;
-
-/// Above the ports that Linux gives to connections, so that a killed node's ports stay free.
-const FREE_PORTS: Range<u16> = 61_000..65_200;
-/// The RocketMQ ports of up to nine nodes, and one port that claims the block.
-const BLOCK: u16 = 10;
 
 /// What must be kept while the nodes run.
 #[derive(Default)]
@@ -67,20 +61,4 @@ fn former_size(data: &Path) -> Option<u16> {
         drop(std::fs::write(record, format!("{directories}\n")));
     }
     recorded.or(Some(directories))
-}
-
-/// The claim keeps other runs of `dev` away from the block, even while its nodes are down.
-fn free_block(nodes: u16) -> Option<(u16, TcpListener)> {
-    let period = HTTP_PORT_DISTANCE + PEER_PORT_DISTANCE;
-    let is_apart = |first: &u16| (first - FREE_PORTS.start) % period < PEER_PORT_DISTANCE;
-    let mut blocks: Vec<u16> = FREE_PORTS.step_by(BLOCK.into()).filter(is_apart).collect();
-    // Brokers that an earlier test left behind should not find this cluster.
-    let skipped = std::process::id() as usize % blocks.len();
-    blocks.rotate_left(skipped);
-    blocks.into_iter().find_map(|first| {
-        let claim = TcpListener::bind((Ipv4Addr::LOCALHOST, first + BLOCK - 1)).ok()?;
-        let mut ports = (first..first + nodes)
-            .flat_map(|port| [port, port + PEER_PORT_DISTANCE, port + HTTP_PORT_DISTANCE]);
-        ports.all(|port| Port::bind((Ipv4Addr::LOCALHOST, port).into()).is_ok()).then_some((first, claim))
-    })
 }

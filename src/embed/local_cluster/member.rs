@@ -5,6 +5,7 @@ use crate::embed::node::POLL_INTERVAL;
 use crate::embed::threads::Resources;
 use crate::embed::{Error, Node, NodeBuilder};
 use crate::server::Port;
+use crate::util::platform::BOUND_PORT_REFUSES;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +26,7 @@ pub(super) struct Member {
     /// Whether the program gave a member list, for example to put proxies between the nodes.
     pub(super) has_member_list: bool,
     pub(super) node: Option<Node>,
-    /// Reserves the ports of a stopped node. The reserved ports refuse connections.
+    /// Reserves the ports of a stopped node, if they then still refuse connections.
     reserved: Option<[Port; 3]>,
 }
 
@@ -96,8 +97,10 @@ impl Member {
     pub(super) fn kill(&mut self) {
         let Some(node) = self.node.take() else { return };
         node.threads.kill();
-        // If a port is still in use, the next start waits for it.
-        self.reserved = bind(node.id(), self.addresses).ok();
+        if BOUND_PORT_REFUSES {
+            // If a port is still in use, the next start waits for it.
+            self.reserved = bind(node.id(), self.addresses).ok();
+        }
     }
 
     async fn take_ports(&mut self) -> Result<[Port; 3], Error> {

@@ -5,6 +5,7 @@ mod partition;
 
 use super::node::POLL_INTERVAL;
 use super::{Error, Node, NodeBuilder};
+use crate::node::raise_low_open_files;
 use futures_util::future::join_all;
 use member::Member;
 use partition::Partition;
@@ -47,7 +48,8 @@ pub struct LocalCluster {
 }
 
 impl LocalCluster {
-    /// Starts `size` nodes, and waits until all are ready.
+    /// Starts `size` nodes, and waits until all are ready. Raises the process's open-file limit if that is
+    /// below 1,024, because tests run many clusters at once.
     ///
     /// # Errors
     /// `size` is 0, or a node does not start.
@@ -67,6 +69,7 @@ impl LocalCluster {
         if size == 0 {
             return Err(Error::Invalid("a cluster needs at least one node".to_owned()));
         }
+        raise_low_open_files();
         let directory = TempDir::with_prefix("raft-namesrv-");
         let directory = directory
             .map_err(|error| Error::Invalid(format!("cannot create a temporary directory: {error}")))?;

@@ -81,6 +81,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs more loopback addresses")]
     async fn unreachable_brokers_use_one_permit_each_and_delay_no_others() {
         // The paused clock jumps to the next timer while a socket is awaited, so always keep a short timer
         // pending.

@@ -4,8 +4,10 @@ use super::{alone, on_free_ports, register};
 use crate::client::Broker;
 use crate::nodes::{PATIENCE, until};
 use crate::own_process;
+use crate::ports::free_address;
 use parking_lot::Mutex;
 use raft_namesrv::{Error, LocalCluster};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::fs;
 use std::sync::Arc;
 use tokio::runtime::{Builder, Runtime};
@@ -37,6 +39,7 @@ fn assert_leaves_nothing(work: impl FnOnce()) {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn node_dropped_with_its_runtime_leaves_nothing() {
     own_process::run(|| {
         let dir = tempfile::tempdir().unwrap();
@@ -47,6 +50,7 @@ fn node_dropped_with_its_runtime_leaves_nothing() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn clusters_dropped_with_their_runtimes_leave_nothing() {
     let clusters = std::env::var("CLUSTERS").map_or(6, |count| count.parse().unwrap());
     let use_one = async |round: usize| {
@@ -160,11 +164,40 @@ fn nodes_restart_while_the_program_starts_processes() {
 #[test]
 fn ports_are_free_as_soon_as_a_node_has_stopped() {
     own_process::run(|| {
-        let (dir, host) = (tempfile::tempdir().unwrap(), super::own_host());
-        let builder = on_free_ports(dir.path()).listen(format!("{host}:9001"));
-        let builder = builder.peer_listen(format!("{host}:9002")).http_listen(format!("{host}:9003"));
+        let dir = tempfile::tempdir().unwrap();
+        let builder = on_free_ports(dir.path()).listen(free_address());
+        let builder = builder.peer_listen(free_address()).http_listen(free_address());
         for _ in 0..30 {
             small_runtime().block_on(async { builder.clone().start().await?.shutdown().await }).unwrap();
         }
+    });
+}
+
+fn limit_open_files(soft: u64) {
+    setrlimit(Resource::Nofile, Rlimit { current: Some(soft), ..getrlimit(Resource::Nofile) }).unwrap();
+}
+
+#[test]
+fn several_clusters_start_under_a_low_open_file_limit() {
+    own_process::run(|| {
+        limit_open_files(256);
+        let runtime = small_runtime();
+        let clusters = [3; 4].map(|size| runtime.block_on(LocalCluster::start(size)).unwrap());
+        for cluster in clusters {
+            runtime.block_on(cluster.shutdown()).unwrap();
+        }
+    });
+}
+
+#[test]
+fn open_file_limit_otherwise_stays_the_programs() {
+    own_process::run(|| {
+        let dir = tempfile::tempdir().unwrap();
+        limit_open_files(256);
+        small_runtime().block_on(async { alone(on_free_ports(dir.path())).await.shutdown().await }).unwrap();
+        assert_eq!(getrlimit(Resource::Nofile).current, Some(256));
+        limit_open_files(1_024);
+        small_runtime().block_on(LocalCluster::start(1)).unwrap();
+        assert_eq!(getrlimit(Resource::Nofile).current, Some(1_024));
     });
 }

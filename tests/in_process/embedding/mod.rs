@@ -9,6 +9,7 @@ mod watch;
 
 use crate::client::{Broker, Client, request};
 use crate::nodes::{PATIENCE, until};
+use crate::ports::free_address;
 use raft_namesrv::wire::codes::request as code;
 use raft_namesrv::{Error, Event, LocalCluster, Node, NodeBuilder, Watch};
 use std::path::Path;
@@ -16,12 +17,6 @@ use tokio::time::timeout;
 
 fn on_free_ports(data: &Path) -> NodeBuilder {
     Node::builder(1, data).listen("127.0.0.1:0")
-}
-
-/// An address of this process's own, on which fixed ports are free.
-fn own_host() -> String {
-    let [_, high, middle, low] = std::process::id().to_be_bytes();
-    format!("127.{}.{middle}.{low}", 128 | high)
 }
 
 async fn alone(builder: NodeBuilder) -> Node {
@@ -164,17 +159,18 @@ async fn local_cluster_survives_restarts_and_a_watch_resumes_elsewhere() {
 
 #[tokio::test]
 async fn local_cluster_listens_where_it_is_told() {
-    let host = own_host();
+    let [first, peer, second, http, both] = [(); 5].map(|()| free_address());
+    let (host, port) = second.split_once(':').unwrap();
     let cluster = LocalCluster::start_with(2, |node| match node.id() {
-        1 => node.listen(format!("{host}:9001")).peer_listen(format!("{host}:9101")),
-        _ => node.set("bindAddress", &host).set("listenPort", 9002).http_listen(format!("{host}:9202")),
+        1 => node.listen(&first).peer_listen(&peer),
+        _ => node.set("bindAddress", host).set("listenPort", port).http_listen(&http),
     });
     let cluster = cluster.await.unwrap();
-    assert_eq!(cluster.namesrv_addr(), format!("{host}:9001;{host}:9002"));
-    assert_eq!(cluster.node(1).unwrap().peer_address().to_string(), format!("{host}:9101"));
-    assert_eq!(cluster.node(2).unwrap().http_address().to_string(), format!("{host}:9202"));
+    assert_eq!(cluster.namesrv_addr(), format!("{first};{second}"));
+    assert_eq!(cluster.node(1).unwrap().peer_address().to_string(), peer);
+    assert_eq!(cluster.node(2).unwrap().http_address().to_string(), http);
     cluster.shutdown().await.unwrap();
 
-    let shared = LocalCluster::start_with(2, |node| node.listen(format!("{host}:9003"))).await;
+    let shared = LocalCluster::start_with(2, |node| node.listen(&both)).await;
     assert!(matches!(&shared, Err(Error::Listen(why)) if why.starts_with("node 2 on")), "{shared:?}");
 }

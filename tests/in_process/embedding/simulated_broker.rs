@@ -33,12 +33,9 @@ async fn registers_changes_and_leaves_with_a_node_down() {
 async fn start_fails_without_a_nameserver() {
     let builder = SimulatedBroker::builder("a");
     assert!(matches!(builder.clone().start("").await, Err(Error::Invalid(_))));
-    let closed = raft_namesrv::server::Port::bind("127.0.0.1:0".parse().unwrap()).unwrap();
-    let error = builder.start(closed.address()).await.unwrap_err();
-    assert!(
-        matches!(&error, Error::Unavailable(why) if why.contains(&closed.address().to_string())),
-        "{error}"
-    );
+    let closed = crate::ports::free_address();
+    let error = builder.start(&closed).await.unwrap_err();
+    assert!(matches!(&error, Error::Unavailable(why) if why.contains(&closed)), "{error}");
 }
 
 #[tokio::test]

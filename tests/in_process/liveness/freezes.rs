@@ -181,6 +181,7 @@ async fn suspensions_start_once_all_members_are_upgraded_and_end_without_a_witne
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs more loopback addresses")]
 async fn third_host_is_not_called_and_zero_switches_probing_off() {
     let (on, off) = (probing_for("2").await, probing_for("0").await);
     let (third, unprobed) =
@@ -192,6 +193,7 @@ async fn third_host_is_not_called_and_zero_switches_probing_off() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs more loopback addresses")]
 async fn broker_on_the_nodes_host_is_probed_although_it_connects_from_another_address() {
     let node = probing_for("2").await;
     let socket = TcpSocket::new_v4().unwrap();

@@ -179,6 +179,7 @@ async fn each_change_causes_one_notice_and_a_restart_none() {
 }
 
 #[tokio::test(start_paused = true)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs a full backlog to drop connections")]
 async fn unresponsive_brokers_block_neither_writes_nor_other_notices() {
     let nodes = simulated::cluster(3).await;
     let (hole, mut two) = (BlackHole::open().await, Port::open().await);

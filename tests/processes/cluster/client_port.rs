@@ -72,6 +72,7 @@ fn command_does_not_take_an_unready_neighbor_for_the_node_that_it_names() {
 
 /// The first node is not listening, but still holds its port.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs bound ports that refuse connections")]
 fn node_that_refuses_clients_keeps_its_port_reserved() {
     let dir = tempfile::tempdir().unwrap();
     let node = unbootstrapped(&dir.path().join("1"), &free_address());
@@ -84,6 +85,7 @@ fn node_that_refuses_clients_keeps_its_port_reserved() {
 
 /// After `stalenessMaxMillis`, the node's responses would be too stale.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn partitioned_node_drops_its_clients_and_removes_no_broker() {
     let dir = tempfile::tempdir().unwrap();
     let (nodes, proxies) = behind_proxies(dir.path(), &["-DstalenessMaxMillis=2000"]);

@@ -55,6 +55,7 @@ fn until_partitioned(at: usize, nodes: &[Node]) {
 
 /// `client_port` partitions a follower.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn partitioned_leader_removes_no_broker() {
     let dir = tempfile::tempdir().unwrap();
     let (nodes, proxies) = behind_proxies(dir.path(), &[]);
@@ -77,6 +78,7 @@ fn partitioned_leader_removes_no_broker() {
 
 /// Only the partitioned leader sees the disconnect. It cannot remove the broker, so the next leader does.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn disconnect_at_a_partitioned_leader_applies_after_healing() {
     let dir = tempfile::tempdir().unwrap();
     let (nodes, proxies) = behind_proxies(dir.path(), &[]);

@@ -69,6 +69,7 @@ fn until_it_serves_among(node: &Node, voters: [u64; 3]) {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs more loopback addresses")]
 fn pod_gets_a_new_id_per_lost_volume_and_keeps_it() {
     let pods = Pods::new();
     let [mut first, second, third] = pods.cluster_with_a_key();
@@ -82,6 +83,7 @@ fn pod_gets_a_new_id_per_lost_volume_and_keeps_it() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs more loopback addresses")]
 fn pod_is_ready_only_as_a_voter() {
     let pods = Pods::new();
     // The first node is not a pod in the StatefulSet, so the second cannot find its HTTP port to promote
@@ -102,6 +104,7 @@ fn pod_is_ready_only_as_a_voter() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs more loopback addresses")]
 fn empty_pods_form_no_cluster_and_join_once_quorum_returns() {
     let pods = Pods::new();
     let [first, second, third] = pods.cluster_with_a_key();

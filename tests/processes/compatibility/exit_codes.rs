@@ -8,6 +8,7 @@ use crate::tools::chaos::{empty_history, stale_read_history};
 use std::path::Path;
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs prlimit")]
 fn exit_codes_are_kept() {
     let dir = tempfile::tempdir().unwrap();
     // Enforcing access control with no users raises an alert.

@@ -82,6 +82,7 @@ fn register_broker(node: &Node) -> Client {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn fields_of_one_node_are_kept() {
     let dir = tempfile::tempdir().unwrap();
     let mut fields = Fields::default();

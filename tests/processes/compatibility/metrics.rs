@@ -10,6 +10,7 @@ const LATE: [&str; 2] =
     ["rocketmq_namesrv_disk_free_bytes ", "rocketmq_namesrv_peer_round_trip_seconds_count{"];
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn metrics_are_kept() {
     let dir = tempfile::tempdir().unwrap();
     // A certificate adds the expiry metric.

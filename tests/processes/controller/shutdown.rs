@@ -18,6 +18,7 @@ fn listen(port: u16) -> Option<(TcpListener, TcpSocket)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs bound ports that refuse connections")]
 async fn master_is_replaced_when_no_client_can_reach_it() {
     for is_in_container in [true, false] {
         let dir = tempfile::tempdir().unwrap();

@@ -5,6 +5,7 @@ use crate::process::{Node, get, until};
 use std::collections::BTreeSet;
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn page_lists_every_metric_with_its_type() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);

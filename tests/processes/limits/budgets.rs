@@ -45,6 +45,7 @@ fn names(count: usize, bytes: usize) -> impl ExactSizeIterator<Item = String> {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn unread_topic_lists_hold_the_memory_of_only_one() {
     let dir = tempfile::tempdir().unwrap();
     let node = node_with(dir.path(), "writeStallMillis=600000\n");
@@ -124,6 +125,7 @@ fn burst_of_http_requests_is_fully_served() {
 /// Reads that may block run outside the connection's task. That task must not buffer responses that its peer
 /// does not read.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn unread_small_replies_share_one_budget() {
     const CLIENTS: usize = 4;
     let dir = tempfile::tempdir().unwrap();
@@ -156,6 +158,7 @@ fn unread_small_replies_share_one_budget() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn compression_bombs_are_inflated_one_at_a_time() {
     let dir = tempfile::tempdir().unwrap();
     let node = node_with(dir.path(), "parsedRegistrationsBytesMax=33554432\n");
@@ -182,6 +185,7 @@ fn compression_bombs_are_inflated_one_at_a_time() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn incomplete_frames_stay_within_budget_and_time_out() {
     let dir = tempfile::tempdir().unwrap();
     let node = node_with(dir.path(), "incompleteFramesBytesMax=67108864\nframeTimeoutSeconds=3\n");

@@ -15,6 +15,7 @@ pub(crate) fn assert_small_on_disk(nodes: [String; 3]) {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn empty_node_allocates_little_and_keeps_its_reserve() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);

@@ -5,5 +5,6 @@ pub(crate) mod footprint;
 mod full_disk;
 mod open_files;
 mod registration_load;
+#[cfg(target_os = "linux")]
 mod shortages;
 mod ten_thousand_clients;

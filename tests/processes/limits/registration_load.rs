@@ -20,6 +20,7 @@ fn background_ticks(node: &Node) -> u64 {
 
 /// Whether an election happens depends on the machine. Which threads do the work does not.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn large_registrations_are_processed_at_low_priority() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = stable_cluster(dir.path());

@@ -16,6 +16,7 @@ fn raise_open_files(needed: u64) {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn thousand_clients_at_one_follower_are_served() {
     assert_clients_are_served(1_000);
 }

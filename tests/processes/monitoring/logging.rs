@@ -84,6 +84,7 @@ fn node_with_blocked_stderr_keeps_serving_and_stops() {
 
 /// A supervisor can only restart a node that has exited, so the final message must not block on the pipe.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs prlimit")]
 fn node_with_blocked_stderr_exits_on_disk_failure() {
     let dir = tempfile::tempdir().unwrap();
     let listen = free_address();

@@ -43,6 +43,7 @@ fn responses_are_counted_by_code_and_result_with_bounded_labels() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn process_and_disk_metrics_are_exported() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);

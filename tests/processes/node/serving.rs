@@ -96,6 +96,7 @@ fn port_in_use_is_exit_code_3_and_names_the_address() {
 /// The response does not matter, as long as nothing is acknowledged without the log. A supervisor must be
 /// able to tell this exit from a configuration error.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs prlimit")]
 fn log_write_failure_is_exit_code_4() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start_ignoring_sigxfsz(dir.path());

@@ -45,6 +45,7 @@ fn new_and_existing_data_directories_are_made_private() {
 
 /// Exit code 4 would wrongly suggest that a restart helps.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /sys")]
 fn uncreatable_data_directory_is_exit_code_1() {
     // Not even root can create a directory here.
     let data = "/sys/raft-namesrv";

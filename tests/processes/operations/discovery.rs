@@ -42,6 +42,7 @@ fn route_compares_all_members_and_skips_those_that_do_not_respond() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn only_the_given_address_decides_the_exit_code_of_route() {
     let dir = tempfile::tempdir().unwrap();
     let mut proxies = Vec::new();

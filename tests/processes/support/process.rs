@@ -1,12 +1,12 @@
 //! Runs the binary, either to completion or as a node.
 
+pub(crate) use super::ports::free_address;
+use super::ports::reserve_ports;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
-use std::ops::Range;
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::str::FromStr;
-use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
@@ -52,9 +52,8 @@ pub(crate) fn program_ignoring_sigxfsz() -> Command {
 
 /// Sets the file size limit of a running process.
 pub(crate) fn limit_file_size(child: &Child, bytes: u64) {
-    let limit = rustix::process::Rlimit { current: Some(bytes), maximum: Some(bytes) };
-    let pid = rustix::process::Pid::from_child(child);
-    rustix::process::prlimit(Some(pid), rustix::process::Resource::Fsize, limit).unwrap();
+    let limit = [format!("--pid={}", child.id()), format!("--fsize={bytes}")];
+    assert!(Command::new("prlimit").args(limit).status().expect("cannot run prlimit").success());
 }
 
 /// Runs a command to completion. Kills it and panics if it hangs.
@@ -415,27 +414,6 @@ fn try_cluster(
     peers.iter().enumerate().map(start).collect()
 }
 
-/// Returns an address that is not handed to any other test, in this process or another. Its port is below the
-/// kernel's ephemeral range, so it stays free while the node is down.
-pub(crate) fn free_address() -> String {
-    static PORTS: Mutex<Range<u16>> = Mutex::new(0..0);
-    let mut ports = PORTS.lock().unwrap();
-    loop {
-        let Some(port) = ports.next() else {
-            *ports = reserve_ports();
-            continue;
-        };
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        // A child that another thread is spawning holds this socket until it calls exec. The socket has
-        // SO_REUSEADDR set and is not listening, so it neither blocks the port nor accepts connections.
-        let probe = tokio::net::TcpSocket::new_v4().unwrap();
-        probe.set_reuseaddr(true).unwrap();
-        if probe.bind(address).is_ok() {
-            return address.to_string();
-        }
-    }
-}
-
 /// Returns two reserved addresses: a RocketMQ address, and the HTTP address that commands assume for it.
 pub(crate) fn free_default_addresses() -> [String; 2] {
     let mut blocks = Vec::new();
@@ -446,18 +424,6 @@ pub(crate) fn free_default_addresses() -> [String; 2] {
         }
         blocks.push(http);
     }
-}
-
-/// Reserves a block of TCP ports until this process exits. The first port in the block, bound over UDP,
-/// serves as the lock.
-fn reserve_ports() -> Range<u16> {
-    const BLOCK: u16 = 100;
-    let lock = |first: u16| Some((first, UdpSocket::bind((Ipv4Addr::LOCALHOST, first)).ok()?));
-    // The simulated brokers in `tests/recordings` have fixed ports in these two blocks.
-    let mut blocks = (15_000..30_000).step_by(BLOCK.into()).filter(|first| ![21_400, 24_700].contains(first));
-    let (first, socket) = blocks.find_map(lock).expect("no free ports");
-    std::mem::forget(socket);
-    first..first + BLOCK
 }
 
 /// Returns a node's own status, even if it has no leader.

@@ -11,6 +11,7 @@ fn bench(node: &Node, flags: &[&str]) -> Value {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn each_workload_counts_its_requests_and_cleans_up() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);

@@ -207,6 +207,7 @@ fn stop_command_that_fails_or_stops_nothing_is_inconclusive() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs more loopback addresses")]
 fn faults_are_refused_without_the_http_port() {
     let dir = tempfile::tempdir().unwrap();
     let hidden = [

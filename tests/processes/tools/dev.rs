@@ -5,7 +5,6 @@ use crate::process::{
 };
 use crate::tools::chaos::assert_no_violation;
 use rustix::process::{Pid, Signal, kill_process};
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 
@@ -74,14 +73,23 @@ fn spawn(data: &Path, port: u16) -> Child {
     command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap()
 }
 
+/// The pid and the command line of each process, in one string. Linux may lack `ps`.
+fn processes() -> Vec<String> {
+    if !cfg!(target_os = "linux") {
+        let listed = command_for("ps").args(["-Aww", "-o", "pid=", "-o", "args="]).output().unwrap();
+        assert!(listed.status.success(), "{listed:?}");
+        return String::from_utf8_lossy(&listed.stdout).lines().map(|line| line.trim().to_owned()).collect();
+    }
+    let describe = |process: std::fs::DirEntry| {
+        let line = std::fs::read(process.path().join("cmdline")).ok()?;
+        Some(format!("{} {}", process.file_name().display(), String::from_utf8_lossy(&line)))
+    };
+    std::fs::read_dir("/proc").unwrap().flatten().filter_map(describe).collect()
+}
+
 /// Counts the processes whose command line contains this path.
 pub(crate) fn processes_with(data: &Path) -> usize {
-    let data = data.as_os_str().as_bytes();
-    let has = |process: std::io::Result<std::fs::DirEntry>| {
-        let line = std::fs::read(process.ok()?.path().join("cmdline")).ok()?;
-        Some(line.windows(data.len()).any(|part| part == data))
-    };
-    std::fs::read_dir("/proc").unwrap().filter_map(has).filter(|has| *has).count()
+    processes().iter().filter(|line| line.contains(data.to_str().unwrap())).count()
 }
 
 #[test]
@@ -95,7 +103,7 @@ fn suggested_commands_work_and_no_process_is_left_behind() {
     for ((id, port), [node, pid, address, http]) in (1..).zip(dev.port..).zip(&nodes) {
         assert_eq!((node, address), (&id.to_string(), &format!("127.0.0.1:{port}")));
         assert_eq!(http, &format!("127.0.0.1:{}", port + 200));
-        let line = std::fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap();
+        let line = processes().into_iter().find(|line| line.starts_with(&format!("{pid} "))).unwrap();
         assert!(line.contains("serve") && line.contains(address), "{line}");
     }
 
@@ -200,6 +208,7 @@ fn restart_command_works_in_any_directory() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs prctl")]
 fn nodes_of_dev_and_chaos_end_with_their_killed_parent() {
     let dir = tempfile::tempdir().unwrap();
     let dev = (20..25).find_map(|attempt| Dev::try_start(&dir.path().join(attempt.to_string()), attempt));

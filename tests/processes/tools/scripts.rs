@@ -4,6 +4,7 @@ use std::io::Read;
 use std::process::{Command, Stdio};
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts");
+const FALSE: &str = if cfg!(target_os = "linux") { "/bin/false" } else { "/usr/bin/false" };
 
 /// Like a killed node with one thread still in fsync: the main thread is a zombie, and the files stay open.
 const OUTLIVES_MAIN_THREAD: &str = r#"
@@ -28,6 +29,7 @@ fn holds(condition: &str) -> bool {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn process_is_gone_only_when_its_last_thread_is() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("main.c"), OUTLIVES_MAIN_THREAD).unwrap();
@@ -50,7 +52,7 @@ fn scripts_use_the_installed_binary_and_say_so() {
     let dir = tempfile::tempdir().unwrap();
     let installed = dir.path().join("raft-namesrv");
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_raft-namesrv"), &installed).unwrap();
-    std::os::unix::fs::symlink("/bin/false", dir.path().join("cargo")).unwrap();
+    std::os::unix::fs::symlink(FALSE, dir.path().join("cargo")).unwrap();
     for (script, first) in
         [("query.sh", "orders"), ("chaos/pause.sh", "--seed=7"), ("chaos/kill-leader.sh", "--seed=7")]
     {
@@ -92,6 +94,6 @@ fn kill_leader_runs_its_rounds_and_counts_the_rules() {
 
 #[test]
 fn kill_leader_fails_if_the_run_does() {
-    assert_eq!(kill_leader("/bin/false", &[]), (Some(1), "0 passed, 1 failed\n".to_owned()));
+    assert_eq!(kill_leader(FALSE, &[]), (Some(1), "0 passed, 1 failed\n".to_owned()));
     assert_eq!(kill_leader(env!("CARGO_BIN_EXE_raft-namesrv"), &["--rounds", "x"]), (Some(2), String::new()));
 }

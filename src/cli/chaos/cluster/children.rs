@@ -1,6 +1,7 @@
-//! A cluster of child processes on its own loopback address.
+//! A cluster of child processes on loopback.
 
 use super::network::Network;
+use super::ports::Ports;
 use crate::cli::Failure;
 use crate::cli::chaos::history::{Note, Record, Slot};
 use crate::cli::chaos::recorder::{Recorder, lock};
@@ -8,7 +9,6 @@ use crate::cli::child::{self, fitting_connection_limit};
 use crate::node::config::{HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
 use rustix::process::Signal;
 use std::fs::File;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
@@ -17,11 +17,6 @@ use std::time::Duration;
 use tokio::process::Child;
 use tokio::time::timeout;
 
-/// The RocketMQ port of the first node. It is below the ephemeral ports, so it stays free while the node is
-/// down.
-const FIRST_PORT: u16 = 19_876;
-/// From a node's RocketMQ port to the proxy of its peer port.
-const PROXY_PORT_DISTANCE: u16 = 300;
 const STOP_WAIT: Duration = Duration::from_secs(60);
 /// The exit code of a node that cannot listen.
 const CANNOT_LISTEN: i32 = 3;
@@ -29,7 +24,7 @@ const CANNOT_LISTEN: i32 = 3;
 pub(in crate::cli::chaos) struct Children {
     /// Looked up once, because the lookup gives no usable path after a build has replaced the file.
     program: PathBuf,
-    host: Ipv4Addr,
+    ports: Ports,
     directory: PathBuf,
     recorder: Arc<Recorder>,
     pub(super) network: Network,
@@ -41,10 +36,6 @@ struct Node {
     process: Option<Child>,
 }
 
-fn socket(host: Ipv4Addr, slot: Slot, distance: u16) -> SocketAddr {
-    (host, FIRST_PORT + u16::try_from(slot - 1).unwrap_or(0) + distance).into()
-}
-
 impl Children {
     /// Starts the proxies, but no node.
     pub(in crate::cli::chaos) async fn new(
@@ -54,19 +45,19 @@ impl Children {
     ) -> Result<Self, Failure> {
         let program = std::env::current_exe()
             .map_err(|e| Failure::refused(format!("cannot find this program to start nodes: {e}")))?;
-        // All of 127.0.0.0/8 is loopback. An address per process keeps concurrent runs apart.
-        let [_, high, middle, low] = std::process::id().to_be_bytes();
-        let host = Ipv4Addr::new(127, 64 | high & 63, middle, low);
-        let ports = |distance| (1..=count).map(|slot| socket(host, slot, distance)).collect();
-        let network = Network::start(ports(PROXY_PORT_DISTANCE), ports(PEER_PORT_DISTANCE)).map_err(|e| {
+        let ports = Ports::choose(count)?;
+        let proxies = (1..=count).map(|slot| ports.proxy(slot)).collect();
+        let peers = (1..=count).map(|slot| ports.node(slot, PEER_PORT_DISTANCE)).collect();
+        let network = Network::start(proxies, peers).map_err(|e| {
+            let host = ports.host;
             Failure::listen(format!("cannot listen on {host}: {e}. Check that the loopback interface is up."))
         })?;
         let nodes = Mutex::new((1..).take(count).map(|id| Node { id, process: None }).collect());
-        Ok(Self { program, host, directory: directory.to_owned(), recorder, network, nodes })
+        Ok(Self { program, ports, directory: directory.to_owned(), recorder, network, nodes })
     }
 
     pub(super) fn addresses(&self, distance: u16) -> Vec<String> {
-        (1..=self.network.addresses.len()).map(|slot| socket(self.host, slot, distance).to_string()).collect()
+        (1..=self.network.addresses.len()).map(|slot| self.ports.node(slot, distance).to_string()).collect()
     }
 
     fn log(&self, id: u64) -> PathBuf {
@@ -103,9 +94,9 @@ impl Children {
                 .arg(self.data_of(node.id))
                 .arg(format!("--node-id={}", node.id))
                 .arg(format!("--members={members}"))
-                .arg(format!("--listen={}", socket(self.host, slot, 0)))
-                .arg(format!("--peer-listen={}", socket(self.host, slot, PEER_PORT_DISTANCE)))
-                .arg(format!("--http-listen={}", socket(self.host, slot, HTTP_PORT_DISTANCE)))
+                .arg(format!("--listen={}", self.ports.node(slot, 0)))
+                .arg(format!("--peer-listen={}", self.ports.node(slot, PEER_PORT_DISTANCE)))
+                .arg(format!("--http-listen={}", self.ports.node(slot, HTTP_PORT_DISTANCE)))
                 .args(fitting_connection_limit())
                 .stdout(log.try_clone()?)
                 .stderr(log)

@@ -3,6 +3,7 @@
 mod children;
 mod commands;
 mod network;
+mod ports;
 
 pub(super) use children::Children;
 pub(super) use commands::Commands;

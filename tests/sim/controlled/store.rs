@@ -26,6 +26,11 @@ impl Store {
         self.epochs.last().copied().unwrap_or(Epoch { number: -1, start: 0 })
     }
 
+    /// The length of the log, if it has reached this epoch.
+    pub(crate) fn length_in(&self, epoch: i32) -> Option<usize> {
+        (self.last_epoch().number >= epoch).then_some(self.log.len())
+    }
+
     /// An epoch is skipped unless both its number and its start exceed the last one's.
     pub(super) fn record(&mut self, epoch: Epoch) {
         if self.epochs.last().is_none_or(|last| epoch.number > last.number && epoch.start > last.start) {

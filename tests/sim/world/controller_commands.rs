@@ -65,6 +65,19 @@ impl World {
         });
     }
 
+    /// The controller takes a member's log for lost if it is empty, or shorter than the last winner's was. If the only
+    /// member has restarted, it must also have as much of the last master's epoch as any other replica.
+    fn shortest_trusted_log(&self, group: &Name) -> usize {
+        let table = self.table();
+        let recorded = table.controlled_group(group);
+        let is_alone =
+            recorded.sync_state_set.len() == 1 && recorded.notes.restarted == recorded.sync_state_set;
+        let rivals = self.groups.members(group).filter(|_| is_alone);
+        let lengths = rivals.filter_map(|replica| replica.state().store.length_in(recorded.master_epoch - 1));
+        let won_with = self.record.lock().elections.won_with.get(group).copied();
+        lengths.chain(won_with).fold(1, usize::max)
+    }
+
     /// Does what the manual says about stores that do not repair themselves. Returns whether there was one.
     pub(super) fn repair_stores(&mut self) -> bool {
         let mut has_acted = self.groups.clean_old_ids(&self.table(), self.leader(), &self.outside);
@@ -72,9 +85,7 @@ impl World {
         for group in self.groups.names.clone() {
             let view = self.record.lock().epochs.newest(&group);
             let is_member = |id: Option<i64>| id.is_some_and(|id| view.set.contains(&id));
-            // The controller takes a log for lost if it is empty, or shorter than the last winner's was.
-            let shortest =
-                self.record.lock().elections.won_with.get(&group).map_or(1, |offset| *offset.max(&1));
+            let shortest = self.shortest_trusted_log(&group);
             let mut states = self.groups.members(&group).map(|replica| replica.state());
             let has_intact_member = states.any(|state| {
                 is_member(state.id) && state.store.flaw.is_none() && state.store.log.len() >= shortest

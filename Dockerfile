@@ -11,7 +11,9 @@ RUN bash scripts/install-build-deps.sh build
 COPY . .
 # For --version, since the context has no .git.
 ARG SOURCE_COMMIT
-RUN cargo build --release --locked && install -D --strip target/release/raft-namesrv /out/raft-namesrv
+# jemalloc runs only with pages of up to the size that it was built for, and some arm64 hosts have 64 KiB.
+RUN if [ "$(uname -m)" = aarch64 ]; then export JEMALLOC_SYS_WITH_LG_PAGE=16; fi \
+ && cargo build --release --locked && install -D --strip target/release/raft-namesrv /out/raft-namesrv
 
 # The legacy builder runs this stage too, so it must succeed without the file.
 FROM debian:bookworm-slim AS prebuilt

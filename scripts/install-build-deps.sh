@@ -4,6 +4,7 @@
 # Groups: build       a C compiler, linker and make, for cargo build (the image's builder stage and CI)
 #         lint        shellcheck; ruff and mypy (by pip), for scripts/lint.sh (which also needs Node.js 20 or later)
 #         dist        Zig and cargo-zigbuild (by pip), for scripts/portable.sh
+#         arm64       a C compiler for arm64, qemu and jq, for scripts/arm64-test.sh
 #         old-glibc   glibc 2.17 (conda-forge, by micromamba), for scripts/install-test.sh
 #         recordings  nothing; accepted for older callers
 #         monitoring  Prometheus, promtool, curl and jq, for scripts/monitoring-test.sh
@@ -48,6 +49,11 @@ for group in "$@"; do
       python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
       ;;
     dist) python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv) ;;
+    arm64)
+      need aarch64-linux-gnu-gcc gcc-aarch64-linux-gnu libc6-dev-arm64-cross
+      need qemu-aarch64-static qemu-user-static
+      need jq jq
+      ;;
     old-glibc)
       [ -d "$cache/old-glibc" ] || micromamba create --quiet --yes --prefix "$cache/old-glibc" --channel conda-forge sysroot_linux-64=2.17
       ;;

@@ -38,6 +38,21 @@ go_on() {
   [ "$checks_failed" -eq 0 ] || { summary; exit 1; }
 }
 
+# --- cargo's tests
+
+# Exports BIN, which is the debug build of `cargo test` unless it is set. `cargo build` would compile it again, with other features.
+test_binary() {
+  if [ -z "${BIN:-}" ]; then
+    (cd "$repository" && cargo test --workspace --locked --test processes --no-run) >&2
+    BIN=${CARGO_TARGET_DIR:-$repository/target}/debug/raft-namesrv
+  fi
+  binary
+  BIN=$(realpath "$BIN")
+}
+
+# tests_pass ARGUMENT...: `cargo test` passes, and has run at least one test.
+tests_pass() { exits 0 '^test result: ok\. [1-9]' env -C "$repository" cargo test --workspace --locked "$@"; }
+
 # --- processes
 
 declare -A pids=()

@@ -61,7 +61,9 @@ declare -A pids=()
 spawn() {
   local name=$1
   shift
-  "$@" >"${work:?}/$name.out" 2>&1 </dev/null &
+  # The child may open the file after the caller has read an earlier process's output from it.
+  : >"${work:?}/$name.out"
+  "$@" >"$work/$name.out" 2>&1 </dev/null &
   pids[$name]=$!
 }
 

@@ -28,6 +28,18 @@ fn holds(condition: &str) -> bool {
     Command::new("bash").args(["-c", &script, SCRIPTS]).status().unwrap().success()
 }
 
+/// Otherwise a wait for a line of the new process ends before that has started.
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Bash 5")]
+fn spawn_returns_without_the_output_of_an_earlier_process() {
+    let dir = tempfile::tempdir().unwrap();
+    let round = "echo old >a.out; spawn a true; [ ! -s a.out ] || exit 1; wait";
+    assert!(holds(&format!(
+        "cd '{}' && work=. && for _ in {{1..50}}; do {round}; done",
+        dir.path().display()
+    )));
+}
+
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn process_is_gone_only_when_its_last_thread_is() {

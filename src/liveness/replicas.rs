@@ -19,6 +19,9 @@ const SWEEP_EVERY: Duration = Duration::from_secs(10);
 /// A broker that has no role yet sends one heartbeat per attempt to get one, 5 to 8 s apart.
 pub(crate) const STARTING_GAPS: Range<Duration> = Duration::from_millis(4_500)..Duration::from_secs(9);
 
+/// A broker closes a connection once a request on it has waited this long.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// The contents of a replica's heartbeat.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Heartbeat {
@@ -125,6 +128,8 @@ struct Tracked {
     steady_since: Duration,
     /// Whether two heartbeats since then were closer together than a starting broker's.
     is_regular: bool,
+    /// The last interruption that has ended, in in-service time.
+    last_gap: Option<Range<Duration>>,
     /// Whether the last heartbeat's offsets suggested a lost log, believed or not.
     was_odd: bool,
 }
@@ -146,8 +151,25 @@ impl Tracked {
         self.source = (session, now);
     }
 
+    /// Returns the time since the last heartbeat, if that is an interruption.
+    fn current_gap(&self, in_service: Duration) -> Option<Range<Duration>> {
+        let heard = self.heard.in_service;
+        (in_service >= heard + self.heartbeat.gap_max()).then_some(heard..in_service)
+    }
+
+    /// Returns whether this replica and the group's connected ones have just been unheard together. A close may
+    /// then be that of a running broker, whose request timed out.
+    fn shares_outage(&self, group: &[Self], in_service: Duration) -> bool {
+        let ended = self.last_gap.clone().filter(|gap| in_service < gap.end + REQUEST_TIMEOUT);
+        let Some(gap) = self.current_gap(in_service).or(ended) else { return false };
+        let mut others = group.iter().filter(|other| !other.connections.is_empty()).peekable();
+        others.peek().is_some()
+            && others.all(|other| other.steady_since > gap.start || other.current_gap(in_service).is_some())
+    }
+
     /// Accounts for the gap before a heartbeat that arrives `now`.
     fn note_gap(&mut self, now: Moment) {
+        self.last_gap = self.current_gap(now.in_service).or(self.last_gap.take());
         let gap = now.real.saturating_duration_since(self.heard.real);
         let is_starting = !self.is_regular && STARTING_GAPS.contains(&gap);
         if self.link == Link::ClosedByPeer || gap >= self.heartbeat.gap_max() && !is_starting {
@@ -236,6 +258,7 @@ impl Replicas {
             heard: now,
             steady_since: now.in_service,
             is_regular: false,
+            last_gap: None,
         });
         Ok(())
     }
@@ -265,9 +288,13 @@ impl Replicas {
     ) -> bool {
         let mut is_disconnect = false;
         for broker in self.connections.remove(&session).unwrap_or_default() {
-            for tracked in self.groups.get_mut(&broker).into_iter().flatten() {
-                if tracked.connections.remove(&session) && tracked.connections.is_empty() {
-                    let by_peer = by == ClosedBy::Peer && tracked.heard.in_service >= trust_after;
+            let Some(group) = self.groups.get_mut(&broker) else { continue };
+            for at in 0..group.len() {
+                if group[at].connections.remove(&session) && group[at].connections.is_empty() {
+                    let by_peer = by == ClosedBy::Peer
+                        && group[at].heard.in_service >= trust_after
+                        && !group[at].shares_outage(group, in_service);
+                    let tracked = &mut group[at];
                     tracked.link = if by_peer { Link::ClosedByPeer } else { Link::Lost };
                     if by_peer {
                         tracked.steady_since = in_service;

@@ -70,6 +70,39 @@ fn close_by_this_node_or_right_after_its_pause_is_no_disconnect() {
     }
 }
 
+/// Returns replica 1's link after it closes at second `at`. It and replica 2 were heard in these seconds.
+fn link_after_close(first: &[u64], second: &[u64], at: u64) -> Link {
+    let mut table = Table::new();
+    for now in 0..=at {
+        table.now = now;
+        for (id, seconds) in [(1, first), (2, second)] {
+            assert!(!seconds.contains(&now) || table.heartbeat(id, 0, id));
+        }
+    }
+    table.replicas.close(secs(at), SessionId(1), ClosedBy::Peer, secs(0));
+    table.sighting().link
+}
+
+#[test]
+fn close_at_the_end_of_a_shared_outage_is_no_disconnect() {
+    // The queued heartbeats of either replica may arrive before the close.
+    for first in [&[0, 1][..], &[0, 1, 8]] {
+        for second in [&[0, 1][..], &[0, 1, 8], &[8]] {
+            assert_eq!(link_after_close(first, second, 8), Link::Lost, "{first:?}, {second:?}");
+        }
+    }
+}
+
+#[test]
+fn close_is_a_disconnect_if_the_silence_was_not_shared_or_is_over() {
+    let steady = [0, 2, 4, 6, 8];
+    assert_eq!(link_after_close(&[0, 1], &steady, 8), Link::ClosedByPeer);
+    assert_eq!(link_after_close(&[0, 1, 8], &steady, 8), Link::ClosedByPeer);
+    assert_eq!(link_after_close(&steady, &[0, 1, 8], 8), Link::ClosedByPeer);
+    assert_eq!(link_after_close(&[0, 1, 8], &[], 8), Link::ClosedByPeer);
+    assert_eq!(link_after_close(&[0, 1, 8, 10], &[0, 1, 8, 10], 11), Link::ClosedByPeer);
+}
+
 #[test]
 fn gap_or_disconnect_restarts_the_steady_time() {
     let mut table = Table::new();

@@ -128,8 +128,10 @@ struct Tracked {
     steady_since: Duration,
     /// Whether two heartbeats since then were closer together than a starting broker's.
     is_regular: bool,
-    /// The last interruption that has ended, in in-service time.
-    last_gap: Option<Range<Duration>>,
+    /// The in-service time between the last two heartbeats.
+    interval: Duration,
+    /// What [`Tracked::outage`] returned at the last heartbeat.
+    last_outage: Option<Range<Duration>>,
     /// Whether the last heartbeat's offsets suggested a lost log, believed or not.
     was_odd: bool,
 }
@@ -151,25 +153,30 @@ impl Tracked {
         self.source = (session, now);
     }
 
-    /// Returns the time since the last heartbeat, if that is an interruption.
-    fn current_gap(&self, in_service: Duration) -> Option<Range<Duration>> {
+    /// Returns the current or last silence that was unusual, and long enough for a request to time out.
+    fn outage(&self, in_service: Duration) -> Option<Range<Duration>> {
         let heard = self.heard.in_service;
-        (in_service >= heard + self.heartbeat.gap_max()).then_some(heard..in_service)
+        let shortest = self.interval.saturating_mul(2).max(REQUEST_TIMEOUT).min(self.heartbeat.gap_max());
+        if in_service >= heard + shortest { Some(heard..in_service) } else { self.last_outage.clone() }
     }
 
     /// Returns whether this replica and the group's connected ones have just been unheard together. A close may
     /// then be that of a running broker, whose request timed out.
     fn shares_outage(&self, group: &[Self], in_service: Duration) -> bool {
-        let ended = self.last_gap.clone().filter(|gap| in_service < gap.end + REQUEST_TIMEOUT);
-        let Some(gap) = self.current_gap(in_service).or(ended) else { return false };
+        let Some(own) = self.outage(in_service).filter(|own| in_service < own.end + REQUEST_TIMEOUT) else {
+            return false;
+        };
+        let was_unheard = |other: &Self| {
+            other.steady_since > own.start || other.outage(in_service).is_some_and(|its| its.end > own.start)
+        };
         let mut others = group.iter().filter(|other| !other.connections.is_empty()).peekable();
-        others.peek().is_some()
-            && others.all(|other| other.steady_since > gap.start || other.current_gap(in_service).is_some())
+        others.peek().is_some() && others.all(was_unheard)
     }
 
     /// Accounts for the gap before a heartbeat that arrives `now`.
     fn note_gap(&mut self, now: Moment) {
-        self.last_gap = self.current_gap(now.in_service).or(self.last_gap.take());
+        self.last_outage = self.outage(now.in_service);
+        self.interval = now.in_service.saturating_sub(self.heard.in_service);
         let gap = now.real.saturating_duration_since(self.heard.real);
         let is_starting = !self.is_regular && STARTING_GAPS.contains(&gap);
         if self.link == Link::ClosedByPeer || gap >= self.heartbeat.gap_max() && !is_starting {
@@ -258,7 +265,8 @@ impl Replicas {
             heard: now,
             steady_since: now.in_service,
             is_regular: false,
-            last_gap: None,
+            interval: Duration::MAX,
+            last_outage: None,
         });
         Ok(())
     }

@@ -94,6 +94,15 @@ fn close_at_the_end_of_a_shared_outage_is_no_disconnect() {
 }
 
 #[test]
+fn outage_counts_once_a_request_can_time_out_unless_heartbeats_are_that_rare() {
+    for (seconds, link) in
+        [([2, 3, 6], Link::Lost), ([3, 4, 6], Link::ClosedByPeer), ([0, 3, 6], Link::ClosedByPeer)]
+    {
+        assert_eq!(link_after_close(&seconds, &seconds, 6), link, "{seconds:?}");
+    }
+}
+
+#[test]
 fn close_is_a_disconnect_if_the_silence_was_not_shared_or_is_over() {
     let steady = [0, 2, 4, 6, 8];
     assert_eq!(link_after_close(&[0, 1], &steady, 8), Link::ClosedByPeer);

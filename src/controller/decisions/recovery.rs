@@ -82,6 +82,11 @@ pub(in crate::controller) fn import(
             group.replicas.entry(*id).or_insert_with(|| replica.clone());
         }
     }
+    if before.phase == GroupPhase::Imported {
+        // The source knows nothing of restarts. It answers for its own master, though.
+        let restarted = before.notes.restarted.intersection(&group.sync_state_set);
+        group.notes.restarted = restarted.copied().filter(|id| Some(*id) != group.master).collect();
+    }
     if *before == group {
         return Ok(None);
     }

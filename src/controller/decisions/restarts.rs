@@ -21,8 +21,8 @@ pub(in crate::controller) enum Doubt {
 /// Returns whether this replica's code 1003 is a restart to record.
 pub(super) fn is_news(seen: &Observed<'_>, id: i64) -> bool {
     let group = &*seen.group;
-    // An imported master is not heard, so its slaves could not show that they have caught up.
-    let is_watched = group.phase == GroupPhase::Active || group.master == Some(id);
+    let is_watched =
+        matches!(group.phase, GroupPhase::Active | GroupPhase::Imported) || group.master == Some(id);
     let has_copy_to_lose = group.sync_state_set.contains(&id) && group.replicas.len() > 1;
     is_watched && has_copy_to_lose && seen.table.keeps_group_notes() && !seen.is_outdated() && !seen.has_restarted(id)
         // No broker starts that fast, so the request was delayed.
@@ -46,7 +46,10 @@ pub(super) fn caught_up(seen: &Observed<'_>) -> Option<i64> {
 
 /// Returns whether a starting replica may become a slave. Its master may be restarting too, with a shorter log.
 pub(super) fn may_follow(seen: &Observed<'_>, id: i64) -> bool {
-    !seen.has_restarted(id) || seen.group.master.is_some_and(|master| seen.is_responsive(master))
+    // An imported master is not heard yet, and may need this slave to acknowledge.
+    seen.group.phase == GroupPhase::Imported
+        || !seen.has_restarted(id)
+        || seen.group.master.is_some_and(|master| seen.is_responsive(master))
 }
 
 /// Returns the reason not to elect this replica yet.

@@ -32,6 +32,34 @@ fn restarted_slave_ranks_last_until_it_has_caught_up() {
     assert_eq!(fleet.decide(NOW, &[heard(1, 0), back(2, 100)]), [Some(1)]);
 }
 
+fn imported() -> ControlledGroup {
+    ControlledGroup { phase: GroupPhase::Imported, sync_state_set: [1, 2].into(), ..three() }
+}
+
+#[test]
+fn slave_that_restarts_during_an_import_does_not_win_with_a_shorter_log() {
+    let group = restart(restart(imported(), &[2], &[]), &[1], &[back(2, 99)]);
+    assert_eq!(Fleet::new(1, &group).elect(2, &[back(1, 100), back(2, 99)]), Some((1, 3)));
+}
+
+#[test]
+fn slave_that_restarts_during_an_import_follows_the_unheard_master_and_is_trusted_again() {
+    assert!(names_a_master(Fleet::new(1, &imported()).register(2, address(2), &[])));
+    let confirmed = ControlledGroup { phase: GroupPhase::Active, ..restart(imported(), &[2], &[]) };
+    assert_eq!(Fleet::new(1, &confirmed).decide(NOW, &[heard(1, 0), back(2, 100)]), [Some(1)]);
+}
+
+#[test]
+fn repeated_import_keeps_the_record_of_a_restart() {
+    let mut source = source("c", "b1", 0);
+    let mut slave = source.state.in_sync_replicas[0].clone();
+    (slave.broker_id, slave.broker_address) = (2, address(2));
+    source.state.in_sync_replicas.push(slave);
+    let import = |group| Fleet::new(1, &group).apply(&[], |seen| recovery::import(seen, &source)).unwrap();
+    let first = import(imported()).unwrap().group;
+    assert_eq!(import(restart(first, &[2], &[])), None);
+}
+
 #[test]
 fn whole_group_restarts_in_any_order_and_the_longest_log_wins() {
     for order in [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]] {

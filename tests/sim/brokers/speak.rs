@@ -310,6 +310,7 @@ impl<'a> Session<'a> {
         }
         if matches!(sent.kind, RequestKind::SingleTopic(_)) {
             // This request has no broker address, so the node does not count it as a heartbeat.
+            observed.living.skipped_heartbeat(sent.at, key);
             return observed.occurred("single-topic registration");
         }
         // A node without room for the session also answers a query, with "changed" and no data version.

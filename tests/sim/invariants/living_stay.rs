@@ -61,6 +61,8 @@ pub(crate) struct LiveBroker {
     /// Connections that the broker considers open and has had a response on, and the version that it has last
     /// registered on each.
     sessions: BTreeMap<Connection, Option<Version>>,
+    /// Since when it has sent only single topics, which are no heartbeats.
+    unheard_since: Option<Moment>,
     covered_since: Option<Moment>,
     uncovered_since: Option<Moment>,
     last_uncovered: Option<(Moment, Moment)>,
@@ -86,6 +88,7 @@ impl LivingStay {
             newest: 0,
             newest_at: BTreeSet::new(),
             sessions: BTreeMap::new(),
+            unheard_since: None,
             covered_since: None,
             uncovered_since: Some(now),
             last_uncovered: None,
@@ -98,6 +101,14 @@ impl LivingStay {
     pub(crate) fn answered(&mut self, key: &BrokerKey, connection: Connection) {
         if let Some(broker) = self.brokers.get_mut(key) {
             broker.sessions.entry(connection).or_default();
+            broker.unheard_since = None;
+        }
+    }
+
+    /// Records that a single topic took the place of a heartbeat.
+    pub(crate) fn skipped_heartbeat(&mut self, sent: Moment, key: &BrokerKey) {
+        if let Some(broker) = self.brokers.get_mut(key) {
+            broker.unheard_since.get_or_insert(sent);
         }
     }
 
@@ -226,6 +237,6 @@ impl LiveBroker {
 
     fn uncovered(&mut self, now: Moment) {
         self.covered_since = None;
-        self.uncovered_since.get_or_insert(now);
+        self.uncovered_since.get_or_insert(self.unheard_since.unwrap_or(now));
     }
 }

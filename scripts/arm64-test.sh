@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the binary for Linux on arm64, and tests it under qemu on an x86-64 host (scripts/install-build-deps.sh arm64).
 #   scripts/arm64-test.sh [--binary FILE]
-# It runs in a cluster with x86-64 nodes, and exchanges data directories and backups with them.
+# It answers the recordings of Java, runs in a cluster with x86-64 nodes, and exchanges data directories and backups with them.
 # --binary  test this arm64 binary, such as the tarball's, instead of a debug build
 # BIN names the x86-64 binary (default: the debug build). The last line is 'N passed, N failed'.
 set -euo pipefail
@@ -94,4 +94,6 @@ end brokers
 for kind in arm64 x86-64; do
   check "${other[$kind]} restores the backup of $kind" restores "${other[$kind]}" "$work/$kind.backup"
 done
+nodes stop >/dev/null
+BIN=$work/arm64 RECORDINGS_ONE_NODE=1 check "it answers as Java does in the recordings" tests_pass --test processes recordings:: -- --test-threads 2
 summary

@@ -50,8 +50,7 @@ fn play_in(topology: &Topology, folder: &str, recording: &Recording) {
     let _ports = lock_broker_ports(recording);
     let spares = Spares::shared();
     // With more topologies, each replay also shows how new nodes answer.
-    let shares =
-        Topology::all() == [Topology::Spread] && folder != "controller" && recording.can_share_servers();
+    let shares = Topology::all().len() == 1 && folder != "controller" && recording.can_share_servers();
     let servers = shares.then(|| spares.take(folder)).flatten().unwrap_or_else(|| match folder {
         "controller" => Servers::start(&["-DenableControllerInNamesrv=true"], topology),
         header_format => Servers::start(&["--serialize-type", header_format], topology),

@@ -25,10 +25,12 @@ pub(super) enum Topology {
 
 impl Topology {
     /// The topologies that each recording is replayed in. The unoptimized build uses only the strictest. CI
-    /// sets `BIN` to the release build, which uses all of them.
+    /// sets `BIN` to the release build, which uses all of them. `RECORDINGS_ONE_NODE` is for an emulated binary, which
+    /// takes seconds to start.
     pub(super) fn all() -> Vec<Self> {
         match std::env::var("RECORDINGS_SERVERS") {
             Ok(list) => vec![Self::External(list.split(',').map(|server| server.parse().unwrap()).collect())],
+            Err(_) if std::env::var_os("RECORDINGS_ONE_NODE").is_some() => vec![Self::OneNode],
             Err(_) if std::env::var_os("BIN").is_some() => vec![Self::OneNode, Self::Follower, Self::Spread],
             Err(_) => vec![Self::Spread],
         }

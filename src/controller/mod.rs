@@ -33,13 +33,13 @@ pub(crate) use reports::status::GroupStatus;
 pub(crate) use request::{GroupRequest, Request, SyncStateSet, is_for_controller};
 
 use crate::limits::QUEUED_NOTICES_MAX;
-use crate::liveness::{Heartbeat, Liveness, SessionId, Survey};
+use crate::liveness::{Heartbeat, Liveness, NEXT_HEARTBEAT_WITHIN, SessionId, Survey};
 use crate::remoting::protocol::Reply;
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::result::SUCCESS;
 use crate::util::counter::Counter;
 use decisions::election::Update;
-use decisions::observed::{NEXT_HEARTBEAT_WITHIN, Observed};
+use decisions::observed::Observed;
 use decisions::readmissions::Readmissions;
 use decisions::{candidacy, replies, rules, watchdog};
 use parking_lot::Mutex;

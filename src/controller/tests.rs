@@ -68,7 +68,7 @@ fn heard(id: i64, idle: u64) -> Sighting {
         version: None,
         timeout: ms(TIMEOUT),
     };
-    Sighting { heartbeat, link: Link::Open, idle: ms(idle), age: ms(idle), steady: ms(NOW) }
+    Sighting { heartbeat, link: Link::Open, idle: ms(idle), age: ms(idle), steady: ms(NOW), since_late: None }
 }
 
 fn in_epoch(id: i64, epoch: i32) -> Sighting {
@@ -76,8 +76,9 @@ fn in_epoch(id: i64, epoch: i32) -> Sighting {
     Sighting { heartbeat: Heartbeat { epoch, ..sighting.heartbeat }, ..sighting }
 }
 
+/// A replica that has not come back since its close.
 fn closed(id: i64) -> Sighting {
-    Sighting { link: Link::ClosedByPeer, ..heard(id, 0) }
+    Sighting { link: Link::ClosedByPeer, ..heard(id, 1_250) }
 }
 
 /// TCP has given up on a replica that is cut off, which a node sees as a close.
@@ -231,7 +232,25 @@ fn silence_needs_a_witness() {
     let back_for = |steady| Sighting { steady: ms(steady), ..heard(2, 0) };
     assert_eq!(decide(&[heard(1, 3 * TIMEOUT), back_for(TIMEOUT - 1)]), []);
     assert_eq!(decide(&[heard(1, 3 * TIMEOUT), back_for(TIMEOUT)]), [Some(2)]);
-    assert_eq!(decide(&[closed(1), back_for(0)]), [Some(2)]);
+    assert_eq!(decide(&[closed(1), back_for(1_250)]), [Some(2)]);
+}
+
+#[test]
+fn close_counts_once_the_master_has_missed_a_heartbeat_and_another_replica_has_not() {
+    let closed_for = |time| Sighting { link: Link::ClosedByPeer, ..heard(1, time) };
+    assert_eq!(decide(&[closed_for(1_249), heard(2, 0)]), []);
+    assert_eq!(decide(&[closed_for(1_250), heard(2, 1_051)]), []);
+    assert_eq!(decide(&[closed_for(1_250), heard(2, 1_050)]), [Some(2)]);
+}
+
+#[test]
+fn witness_that_was_late_leaves_the_master_time_to_reconnect() {
+    let late = |since| Sighting { since_late: Some(ms(since)), ..heard(2, 0) };
+    for master in [closed(1), heard(1, TIMEOUT)] {
+        assert_eq!(decide(&[master.clone(), late(2_999)]), []);
+        assert_eq!(decide(&[master, late(3_000)]), [Some(2)]);
+    }
+    assert_eq!(decide(&[heard(1, 2 * TIMEOUT), late(0)]), [Some(2)]);
 }
 
 #[test]
@@ -311,9 +330,9 @@ fn request_leaves_silence_and_partial_surveys_to_the_watchdog() {
 #[test]
 fn disconnect_counts_only_if_another_replica_stayed_connected() {
     // The second is the sighting of a node of an earlier release.
-    for (steady, idle) in [(300, 900), (NOW, 300)] {
+    for (steady, idle) in [(1_300, 1_900), (NOW, 1_300)] {
         let master = Sighting { link: Link::ClosedByPeer, steady: ms(steady), ..heard(1, idle) };
-        for (connected_for, is_replaced) in [(299, false), (300, true)] {
+        for (connected_for, is_replaced) in [(1_299, false), (1_300, true)] {
             let sightings = [master.clone(), Sighting { steady: ms(connected_for), ..heard(2, 0) }];
             let mut fleet = Fleet::new(1, &three());
             assert_eq!(fleet.decide(NOW, &sightings) == [Some(2)], is_replaced);

@@ -214,23 +214,10 @@ impl Liveness {
         let (votes, others) = self.driver.with(|Tracker { peers, .. }| {
             (peers.votes, peers.others.iter().map(|(id, peer)| (*id, peer.votes)).collect::<Vec<_>>())
         });
-        let message = if node.table().cluster_version() >= storage::ClusterVersion::SEVENTH {
-            Message::SurveyWithLostLogs(brokers.to_vec())
-        } else {
-            Message::Survey(brokers.to_vec())
-        };
-        let deadline = |to| Instant::now() + node.round_trip(to) + SURVEY_TIMEOUT;
-        let replies =
-            join_all(others.iter().map(|(to, _)| call(&node, *to, QUERY_CHANNEL, &message, deadline(*to))));
-        let replies = replies.await;
+        let parts = join_all(others.iter().map(|(to, _)| survey_one(&node, *to, brokers))).await;
         let mut survey = self.local_survey(brokers);
         let (mut answered, mut missing) = (usize::from(votes), 0);
-        for ((_, votes), reply) in others.into_iter().zip(replies) {
-            let part = match reply {
-                Some(Reply::Survey(part)) => Some(part),
-                Some(Reply::SurveyWithLostLogs(part, flags)) => Some(part.with_lost_logs(flags)),
-                _ => None,
-            };
+        for ((_, votes), part) in others.into_iter().zip(parts) {
             if let Some(part) = part {
                 if !Bug::OwnHeartbeatsOnly.is_on() {
                     survey.merge(part);
@@ -463,6 +450,25 @@ async fn call(node: &Node, to: NodeId, channel: u8, message: &Message, deadline:
     let reply: Result<Reply, Box<dyn std::error::Error + Send + Sync>> =
         async { Ok(decode(&node.message(to, channel, encode(message)?, deadline).await?)?) }.await;
     reply.inspect_err(|reason| tracing::debug!(to, %reason, "liveness message got no answer")).ok()
+}
+
+/// Asks one member what it has seen. A member of an earlier release is asked again, for less.
+async fn survey_one(node: &Node, to: NodeId, brokers: &[Name]) -> Option<Survey> {
+    let older = if node.table().cluster_version() >= storage::ClusterVersion::SEVENTH {
+        Message::SurveyWithLostLogs
+    } else {
+        Message::Survey
+    };
+    for message in [Message::SurveyWithDetails, older] {
+        let deadline = Instant::now() + node.round_trip(to) + SURVEY_TIMEOUT;
+        match call(node, to, QUERY_CHANNEL, &message(brokers.to_vec()), deadline).await? {
+            Reply::SurveyWithDetails(part, details) => return Some(part.with_details(details)),
+            Reply::SurveyWithLostLogs(part, flags) => return Some(part.with_lost_logs(flags)),
+            Reply::Survey(part) => return Some(part),
+            _ => {}
+        }
+    }
+    None
 }
 
 impl PeerMessages for Driver {

@@ -1,6 +1,7 @@
 //! The liveness messages that nodes exchange outside the Raft log, and their encoding. New variants go at the
 //! end.
 
+use super::replicas::Details;
 use super::{RegistrationStatus, Strength, Survey};
 use bytes::Bytes;
 use raft::NodeId;
@@ -39,6 +40,8 @@ pub(super) enum Message {
     SoleSessions,
     /// The sender asks the leader how many brokers no running node has heard. Releases before 0.1.2 refuse it.
     Unheard,
+    /// Like `Survey`. Releases before 0.1.3 refuse it.
+    SurveyWithDetails(Vec<Name>),
 }
 
 impl Message {
@@ -81,6 +84,7 @@ pub(super) enum Reply {
     SurveyWithLostLogs(Survey, Vec<bool>),
     SoleSessions(Vec<(BrokerKey, NodeId)>),
     Unheard(u64),
+    SurveyWithDetails(Survey, Vec<Details>),
 }
 
 /// One element of the ordered stream that a process sends to a leader.
@@ -264,6 +268,7 @@ mod tests {
             (Message::IdleTimes, "010303"),
             (Message::SoleSessions, "010308"),
             (Message::Unheard, "010309"),
+            (Message::SurveyWithDetails(vec!["g".into()]), "01030a010167"),
         ];
         let mut wrong = String::new();
         for (message, golden) in cases {

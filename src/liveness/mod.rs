@@ -39,7 +39,7 @@ mod tests;
 
 pub use driver::{Liveness, Parts};
 pub(crate) use freezes::{PROBE_STEP, ProbeEnd, ProbeOptions, ProbeTarget, ProbeVerdict};
-pub(crate) use replicas::{Heartbeat, Link, STARTING_GAPS, Sighting, Survey};
+pub(crate) use replicas::{Heartbeat, Link, NEXT_HEARTBEAT_WITHIN, STARTING_GAPS, Sighting, Survey};
 
 use raft::NodeId;
 use std::time::Duration;

@@ -19,8 +19,8 @@ const SWEEP_EVERY: Duration = Duration::from_secs(10);
 /// A broker that has no role yet sends one heartbeat per attempt to get one, 5 to 8 s apart.
 pub(crate) const STARTING_GAPS: Range<Duration> = Duration::from_millis(4_500)..Duration::from_secs(9);
 
-/// A broker closes a connection once a request on it has waited this long.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// A running broker sends a heartbeat every second, so its next one arrives within this time.
+pub(crate) const NEXT_HEARTBEAT_WITHIN: Duration = Duration::from_millis(1_500);
 
 /// The contents of a replica's heartbeat.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +33,7 @@ pub(crate) struct Heartbeat {
     pub(crate) max_offset: i64,
     pub(crate) priority: i32,
     pub(crate) timeout: Duration,
-    /// The confirmed offset lies beyond the log's end. Sent beside a [`Survey`], whose encoding is fixed.
+    /// The confirmed offset lies beyond the log's end. Sent in the [`Details`].
     #[serde(skip)]
     pub(crate) has_lost_log: bool,
     /// The RocketMQ version in the header. Only the node that received the heartbeat knows it.
@@ -68,9 +68,19 @@ pub(crate) struct Sighting {
     pub(crate) idle: Duration,
     /// Real time since the last heartbeat.
     pub(crate) age: Duration,
-    /// In-service time since the heartbeats started, or resumed after a gap or a disconnect. While the link is
+    /// In-service time since the heartbeats started, or resumed after a gap or on a new connection. While the link is
     /// [`Link::ClosedByPeer`], the time since the close.
     pub(crate) steady: Duration,
+    /// In-service time since a heartbeat came late or on a new connection, if one has. Sent in the [`Details`].
+    #[serde(skip)]
+    pub(crate) since_late: Option<Duration>,
+}
+
+/// The fields of a [`Sighting`] that are sent beside a [`Survey`], whose encoding is fixed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Details {
+    pub(super) has_lost_log: bool,
+    pub(super) since_late: Option<Duration>,
 }
 
 /// What one or more nodes have seen of some groups.
@@ -97,6 +107,22 @@ impl Survey {
     pub(super) fn with_lost_logs(mut self, flags: Vec<bool>) -> Self {
         for (sighting, flag) in self.groups.values_mut().flatten().zip(flags) {
             sighting.heartbeat.has_lost_log = flag;
+        }
+        self
+    }
+
+    pub(super) fn details(&self) -> Vec<Details> {
+        let details = |Sighting { heartbeat, since_late, .. }: &Sighting| Details {
+            has_lost_log: heartbeat.has_lost_log,
+            since_late: *since_late,
+        };
+        self.groups.values().flatten().map(details).collect()
+    }
+
+    pub(super) fn with_details(mut self, details: Vec<Details>) -> Self {
+        for (sighting, details) in self.groups.values_mut().flatten().zip(details) {
+            sighting.heartbeat.has_lost_log = details.has_lost_log;
+            sighting.since_late = details.since_late;
         }
         self
     }
@@ -128,10 +154,10 @@ struct Tracked {
     steady_since: Duration,
     /// Whether two heartbeats since then were closer together than a starting broker's.
     is_regular: bool,
-    /// The in-service time between the last two heartbeats.
+    /// The time between the last two heartbeats.
     interval: Duration,
-    /// What [`Tracked::outage`] returned at the last heartbeat.
-    last_outage: Option<Range<Duration>>,
+    /// See [`Sighting::since_late`].
+    late_at: Option<Duration>,
     /// Whether the last heartbeat's offsets suggested a lost log, believed or not.
     was_odd: bool,
 }
@@ -153,33 +179,19 @@ impl Tracked {
         self.source = (session, now);
     }
 
-    /// Returns the current or last silence that was unusual, and long enough for a request to time out.
-    fn outage(&self, in_service: Duration) -> Option<Range<Duration>> {
-        let heard = self.heard.in_service;
-        let shortest = self.interval.saturating_mul(2).max(REQUEST_TIMEOUT).min(self.heartbeat.gap_max());
-        if in_service >= heard + shortest { Some(heard..in_service) } else { self.last_outage.clone() }
-    }
-
-    /// Returns whether this replica and the group's connected ones have just been unheard together. A close may
-    /// then be that of a running broker, whose request timed out.
-    fn shares_outage(&self, group: &[Self], in_service: Duration) -> bool {
-        let Some(own) = self.outage(in_service).filter(|own| in_service < own.end + REQUEST_TIMEOUT) else {
-            return false;
-        };
-        let was_unheard = |other: &Self| {
-            other.steady_since > own.start || other.outage(in_service).is_some_and(|its| its.end > own.start)
-        };
-        let mut others = group.iter().filter(|other| !other.connections.is_empty()).peekable();
-        others.peek().is_some() && others.all(was_unheard)
-    }
-
     /// Accounts for the gap before a heartbeat that arrives `now`.
-    fn note_gap(&mut self, now: Moment) {
-        self.last_outage = self.outage(now.in_service);
-        self.interval = now.in_service.saturating_sub(self.heard.in_service);
+    fn note_gap(&mut self, session: SessionId, now: Moment) {
         let gap = now.real.saturating_duration_since(self.heard.real);
         let is_starting = !self.is_regular && STARTING_GAPS.contains(&gap);
-        if self.link == Link::ClosedByPeer || gap >= self.heartbeat.gap_max() && !is_starting {
+        // The close of the previous connection may never arrive.
+        let has_reconnected = !self.connections.contains(&session);
+        // A broker can be set to send rarer heartbeats.
+        let usual = std::mem::replace(&mut self.interval, gap);
+        let is_late = gap >= NEXT_HEARTBEAT_WITHIN.max(usual.saturating_add(usual / 2));
+        if has_reconnected || is_late && !is_starting {
+            self.late_at = Some(now.in_service);
+        }
+        if has_reconnected || gap >= self.heartbeat.gap_max() && !is_starting {
             self.steady_since = now.in_service;
             self.is_regular = false;
         } else {
@@ -229,7 +241,7 @@ impl Replicas {
                 if !tracked.is_superseded(session, now.real) {
                     tracked.take(session, now.real, heartbeat);
                 }
-                tracked.note_gap(now);
+                tracked.note_gap(session, now);
                 tracked.connections.insert(session);
                 tracked.link = Link::Open;
                 tracked.heard = now;
@@ -266,7 +278,7 @@ impl Replicas {
             steady_since: now.in_service,
             is_regular: false,
             interval: Duration::MAX,
-            last_outage: None,
+            late_at: None,
         });
         Ok(())
     }
@@ -297,12 +309,9 @@ impl Replicas {
         let mut is_disconnect = false;
         for broker in self.connections.remove(&session).unwrap_or_default() {
             let Some(group) = self.groups.get_mut(&broker) else { continue };
-            for at in 0..group.len() {
-                if group[at].connections.remove(&session) && group[at].connections.is_empty() {
-                    let by_peer = by == ClosedBy::Peer
-                        && group[at].heard.in_service >= trust_after
-                        && !group[at].shares_outage(group, in_service);
-                    let tracked = &mut group[at];
+            for tracked in group {
+                if tracked.connections.remove(&session) && tracked.connections.is_empty() {
+                    let by_peer = by == ClosedBy::Peer && tracked.heard.in_service >= trust_after;
                     tracked.link = if by_peer { Link::ClosedByPeer } else { Link::Lost };
                     if by_peer {
                         tracked.steady_since = in_service;
@@ -322,6 +331,7 @@ impl Replicas {
             idle: now.in_service.saturating_sub(tracked.heard.in_service),
             age: now.real.saturating_duration_since(tracked.heard.real),
             steady: now.in_service.saturating_sub(tracked.steady_since),
+            since_late: tracked.late_at.map(|at| now.in_service.saturating_sub(at)),
         };
         let groups = brokers.iter().filter_map(|broker| self.groups.get_key_value(broker));
         groups.map(|(broker, group)| (broker.clone(), group.iter().map(sighting).collect())).collect()

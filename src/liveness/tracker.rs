@@ -310,6 +310,11 @@ impl Tracker {
                 let flags = survey.lost_logs();
                 Reply::SurveyWithLostLogs(survey, flags)
             }
+            Message::SurveyWithDetails(brokers) => {
+                let survey = self.survey(&brokers);
+                let details = survey.details();
+                Reply::SurveyWithDetails(survey, details)
+            }
             Message::IdleTimes | Message::Held | Message::SoleSessions | Message::Unheard
                 if self.leader.is_none() || table.is_none() =>
             {

@@ -37,8 +37,8 @@ pub(in crate::controller) fn replace(
     closed_for: Option<Duration>,
 ) -> Option<Update> {
     let master = seen.group.master.filter(|_| has_unregistered(seen))?;
-    // Only a heartbeat after the close has the final offset.
-    let reason = if Some(seen.newest(master)?.age) < closed_for {
+    // While its process lasts, only a heartbeat after the close has the final offset.
+    let reason = if seen.has_exited(master) || Some(seen.newest(master)?.age) < closed_for {
         ElectionReason::Disconnected
     } else {
         // A broker stops its heartbeats after it has stopped taking sends.

@@ -2,7 +2,7 @@
 
 mod presence;
 
-pub(in crate::controller) use presence::{NEXT_HEARTBEAT_WITHIN, Presence};
+pub(in crate::controller) use presence::Presence;
 
 use crate::liveness::{Heartbeat, Link, Sighting, Survey};
 use presence::{is_running, may_be_current};

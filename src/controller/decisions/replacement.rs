@@ -1,12 +1,20 @@
 //! Whether a master may be replaced. The losers of an election truncate their logs, so it needs evidence.
 
 use super::observed::{Observed, Presence};
-use crate::liveness::Link;
+use crate::liveness::{Link, Sighting};
 use std::time::Duration;
 use storage::controller::ElectionReason;
 
 /// During a mass silence, a master gets this many times its timeout.
 const MASS_SILENCE_TIMEOUTS: u32 = 3;
+/// After a close, a running broker is back with its next heartbeat, which is due within a second.
+const RETURNS_WITHIN: Duration = Duration::from_millis(1_250);
+/// A heartbeat that arrives this long after the master's close was not already under way.
+const IN_FLIGHT_MAX: Duration = Duration::from_millis(200);
+/// After an outage of the network, a broker's attempt to connect can hang for this long.
+const RECONNECTS_WITHIN: Duration = Duration::from_secs(3);
+/// A witness that keeps being late protects the master for this many timeouts.
+const LATE_WITNESS_TIMEOUTS: u32 = 2;
 
 /// What the leader knows beyond the current survey. All times are in-service time.
 #[derive(Debug, Clone, Copy)]
@@ -26,6 +34,8 @@ pub(in crate::controller) enum Objection {
     MayHaveBeenHeard,
     /// No other replica stayed in contact, so the fault may be the network's or the nodes'.
     NoWitness,
+    /// If it is still running, it may not have had the time to reconnect.
+    MayReturn,
     /// Most masters fell silent together.
     MassSilence,
     /// The decision needs the leader's [`Memory`].
@@ -60,7 +70,10 @@ fn check_disconnect(seen: &Observed<'_>, master: i64, memory: Option<Memory>) ->
     // A node of an earlier release does not restart `steady` at the close. Its `idle` is the next best bound.
     let closed = seen.sightings_of(master).filter(|sighting| sighting.link == Link::ClosedByPeer);
     let closed_for = closed.map(|sighting| sighting.steady.min(sighting.idle)).min();
-    check_witness(seen, master, closed_for.unwrap_or_default())
+    let closed_for = closed_for.unwrap_or_default();
+    check_witness(seen, master, closed_for, |witness| {
+        closed_for >= RETURNS_WITHIN && witness.age + IN_FLIGHT_MAX <= closed_for
+    })
 }
 
 pub(super) fn check_silence(
@@ -70,14 +83,14 @@ pub(super) fn check_silence(
     timeout: Duration,
 ) -> Result<(), Objection> {
     let Some(Memory { unheard_for, leading_for, since_mass_silence }) = memory else {
-        return check_witness(seen, master, timeout).and(Err(Objection::LeftToLeader));
+        return check_witness(seen, master, timeout, |_| true).and(Err(Objection::LeftToLeader));
     };
     // Before this term, the missing node may have been the only one to hear the master.
     let silent_for = if seen.is_partial { unheard_for.min(leading_for) } else { unheard_for };
     if silent_for < timeout {
         return Err(Objection::MayHaveBeenHeard);
     }
-    check_witness(seen, master, timeout)?;
+    check_witness(seen, master, timeout, |_| true)?;
     // Masters also return one after another, so the last ones get another timeout.
     if since_mass_silence.is_some_and(|since| since < timeout) && silent_for < timeout * MASS_SILENCE_TIMEOUTS
     {
@@ -86,8 +99,24 @@ pub(super) fn check_silence(
     Ok(())
 }
 
-/// Checks that another replica has been heard throughout `duration`.
-fn check_witness(seen: &Observed<'_>, master: i64, duration: Duration) -> Result<(), Objection> {
-    let has_witness = seen.group.replicas.keys().any(|id| *id != master && seen.has_run_for(*id, duration));
-    if has_witness { Ok(()) } else { Err(Objection::NoWitness) }
+/// Checks that another replica has been heard throughout `duration`, on time lately, and recently enough.
+fn check_witness(
+    seen: &Observed<'_>,
+    master: i64,
+    duration: Duration,
+    is_recent: impl Fn(&Sighting) -> bool,
+) -> Result<(), Objection> {
+    let others = seen.group.replicas.keys().filter(|id| **id != master);
+    let mut witnesses = others.flat_map(|id| seen.runs_of(*id, duration)).peekable();
+    witnesses.peek().ok_or(Objection::NoWitness)?;
+    let timeout = seen.timeout(master);
+    let is_on_time = |witness: &Sighting| {
+        witness.since_late.is_none_or(|since| since >= RECONNECTS_WITHIN.min(timeout))
+            || seen.silence(master) >= timeout * LATE_WITNESS_TIMEOUTS
+    };
+    if witnesses.any(|witness| is_on_time(witness) && is_recent(witness)) {
+        Ok(())
+    } else {
+        Err(Objection::MayReturn)
+    }
 }

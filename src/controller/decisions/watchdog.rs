@@ -124,10 +124,10 @@ impl Watchdog {
             since_mass_silence: self.mass_silence_at.map(since),
         };
         let verdict = may_replace(seen, Some(memory));
-        if !matches!(verdict, Err(Objection::Alive | Objection::MayHaveBeenHeard)) {
+        if !matches!(verdict, Err(Objection::Alive | Objection::MayHaveBeenHeard | Objection::MayReturn)) {
             self.dead_masters.push(seen.broker.clone());
         }
-        if verdict == Err(Objection::Alive) {
+        if matches!(verdict, Err(Objection::Alive | Objection::MayReturn)) {
             let closed_at = self.closed_at.get(&(seen.broker.clone(), seen.group.master_epoch));
             return departure::replace(seen, memory, closed_at.copied().map(since));
         }

@@ -2,11 +2,12 @@
 
 use crate::controller::decisions::candidacy::{Objection, Target};
 use crate::controller::decisions::election::{self, Update};
-use crate::controller::decisions::observed::{NEXT_HEARTBEAT_WITHIN, Observed};
+use crate::controller::decisions::observed::Observed;
 use crate::controller::decisions::recovery::{self, ForeignGroup};
 use crate::controller::decisions::winner::{NoElection, Occasion};
 use crate::controller::reports::status::GroupStatus;
 use crate::controller::{Caller, Controller, Error, RETRY_DELAY};
+use crate::liveness::NEXT_HEARTBEAT_WITHIN;
 use std::time::Duration;
 use storage::command::Name;
 use storage::controller::GroupChange;

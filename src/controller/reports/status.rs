@@ -206,11 +206,13 @@ fn problem(seen: &Observed<'_>, unix_ms: u64) -> Option<(&'static str, String)> 
             ("electing", "an in-sync replica is back; its broker asks for an election within 5 s".to_owned())
         }
         (GroupPhase::Active, Some(_)) if is_any_member_alive => {
-            let text = if may_replace(seen, None) == Err(Objection::NoWitness) {
-                "the master is not heard, but the other replicas were interrupted too; it is replaced once one of \
-                 them has been heard for a whole heartbeat timeout"
-            } else {
-                "the master is dead, and an in-sync replica is about to replace it"
+            let text = match may_replace(seen, None) {
+                Err(Objection::NoWitness) => {
+                    "the master is not heard, but the other replicas were interrupted too; it is replaced once one of \
+                     them has been heard for a whole heartbeat timeout"
+                }
+                Err(Objection::MayReturn) => "the master is not heard; an in-sync replica replaces it unless it reconnects soon",
+                _ => "the master is dead, and an in-sync replica is about to replace it",
             };
             ("electing", text.to_owned())
         }

@@ -48,3 +48,10 @@ fn closed_master_is_replaced_once_the_winner_has_its_final_offset() {
     assert_eq!(fleet.decide(NOW, &[heard(1, 0), behind]), []);
     assert_eq!(fleet.decide(NOW, &[heard(1, 0), heard(2, 0)]), [Some(2)]);
 }
+
+#[test]
+fn master_that_has_unregistered_and_exited_is_not_awaited() {
+    let sightings = [Sighting { link: Link::ClosedByPeer, ..heard(1, 0) }, heard(2, 0)];
+    assert_eq!(removed(&three(), &[1], Cause::Asked).decide(NOW, &sightings), [Some(2)]);
+    assert_eq!(removed(&three(), &[1], Cause::Evicted).decide(NOW, &sightings), []);
+}

@@ -35,7 +35,7 @@ fn each_occasion_tolerates_its_own_flaws() {
             "requested died restarted forced",
         ),
         ("lost log", three(), None, with(Heartbeat { has_lost_log: true, ..fit().heartbeat }), "forced"),
-        ("late", three(), None, heard(2, TIMEOUT / 2), "requested died"),
+        ("late", three(), None, heard(2, TIMEOUT / 2), "died"),
         ("dead", three(), None, closed(2), ""),
         ("outside the set", outside, None, fit(), "forced"),
     ] {

@@ -32,7 +32,7 @@ fn objections_rank_members_ahead_of_the_offset_but_prevent_no_failover() {
     let mut fleet = Fleet::new(1, &three());
     fleet.route("c", 3, 3, 1);
     assert_eq!(fleet.decide(NOW, &[closed(1), longest(0), heard(3, 0)]), [Some(3)]);
-    assert_eq!(fleet.decide(NOW, &[closed(1), longest(TIMEOUT / 4)]), [Some(2)]);
+    assert_eq!(fleet.decide(NOW + TIMEOUT, &[heard(1, TIMEOUT), longest(TIMEOUT / 4)]), [Some(2)]);
     assert_eq!(objections(&fleet, &[closed(1), at(0, heard(2, 0))]), [None; 2]);
 }
 

@@ -70,46 +70,35 @@ fn close_by_this_node_or_right_after_its_pause_is_no_disconnect() {
     }
 }
 
-/// Returns replica 1's link after it closes at second `at`. It and replica 2 were heard in these seconds.
-fn link_after_close(first: &[u64], second: &[u64], at: u64) -> Link {
-    let mut table = Table::new();
-    for now in 0..=at {
-        table.now = now;
-        for (id, seconds) in [(1, first), (2, second)] {
-            assert!(!seconds.contains(&now) || table.heartbeat(id, 0, id));
+#[test]
+fn heartbeat_is_late_after_a_missed_one_unless_they_are_that_rare() {
+    for (seconds, since_late) in [
+        (&[0, 1, 2, 3][..], None),
+        (&[0, 1, 3, 4], Some(secs(1))),
+        (&[0, 3, 6, 9], None),
+        (&[0, 5, 13, 18], None),
+    ] {
+        let mut table = Table::new();
+        for now in seconds {
+            table.now = *now;
+            assert!(table.heartbeat(1, 0, 1));
         }
+        assert_eq!(table.sighting().since_late, since_late, "{seconds:?}");
     }
-    table.replicas.close(secs(at), SessionId(1), ClosedBy::Peer, secs(0));
-    table.sighting().link
 }
 
 #[test]
-fn close_at_the_end_of_a_shared_outage_is_no_disconnect() {
-    // The queued heartbeats of either replica may arrive before the close.
-    for first in [&[0, 1][..], &[0, 1, 8]] {
-        for second in [&[0, 1][..], &[0, 1, 8], &[8]] {
-            assert_eq!(link_after_close(first, second, 8), Link::Lost, "{first:?}, {second:?}");
+fn new_connection_is_an_interruption_however_the_old_one_ended() {
+    for by in [None, Some(ClosedBy::ThisNode), Some(ClosedBy::Peer)] {
+        let mut table = Table::new();
+        assert!(table.heartbeat(1, 0, 1));
+        table.now = 1;
+        if let Some(by) = by {
+            table.replicas.close(secs(1), SessionId(1), by, secs(0));
         }
+        assert!(table.heartbeat(2, 0, 1));
+        assert_eq!((table.sighting().steady, table.sighting().since_late), (secs(0), Some(secs(0))));
     }
-}
-
-#[test]
-fn outage_counts_once_a_request_can_time_out_unless_heartbeats_are_that_rare() {
-    for (seconds, link) in
-        [([2, 3, 6], Link::Lost), ([3, 4, 6], Link::ClosedByPeer), ([0, 3, 6], Link::ClosedByPeer)]
-    {
-        assert_eq!(link_after_close(&seconds, &seconds, 6), link, "{seconds:?}");
-    }
-}
-
-#[test]
-fn close_is_a_disconnect_if_the_silence_was_not_shared_or_is_over() {
-    let steady = [0, 2, 4, 6, 8];
-    assert_eq!(link_after_close(&[0, 1], &steady, 8), Link::ClosedByPeer);
-    assert_eq!(link_after_close(&[0, 1, 8], &steady, 8), Link::ClosedByPeer);
-    assert_eq!(link_after_close(&steady, &[0, 1, 8], 8), Link::ClosedByPeer);
-    assert_eq!(link_after_close(&[0, 1, 8], &[], 8), Link::ClosedByPeer);
-    assert_eq!(link_after_close(&[0, 1, 8, 10], &[0, 1, 8, 10], 11), Link::ClosedByPeer);
 }
 
 #[test]

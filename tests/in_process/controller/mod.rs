@@ -10,6 +10,7 @@ mod plain;
 mod reported_faults;
 mod requests;
 mod routes;
+mod shared_faults;
 mod switchover;
 mod upgrade;
 

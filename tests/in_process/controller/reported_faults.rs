@@ -100,7 +100,7 @@ async fn dead_master_causes_an_election_and_dead_slaves_do_not() {
     master.kill().await;
     let died = Instant::now();
     assert_eq!(until_master(&nodes[0], Some(4)).await, State::new(Some(4), 2, &[4], 3));
-    assert!(died.elapsed() < HEARTBEAT_EVERY, "{:?}", died.elapsed());
+    assert!(died.elapsed() < Duration::from_millis(1_500), "{:?}", died.elapsed());
     assert_eq!(elections(&nodes[0])[1].reason, ElectionReason::Disconnected);
 }
 

@@ -37,6 +37,7 @@ pub(super) async fn replay(recording: &Recording, servers: &[SocketAddr]) -> Vec
             break;
         }
         let found = replay.step(step).await;
+        replay.has_closed = matches!(step.op, Op::Close);
         failed_steps += usize::from(!found.is_empty());
         differences.extend(found.iter().map(|text| format!("step {} ({}): {text}", number + 1, step.desc)));
     }
@@ -51,6 +52,10 @@ struct Replay {
     connections: BTreeMap<String, Connection>,
     /// By connection name and server: the connections that carry copies of a broker's heartbeats.
     copies: BTreeMap<(String, SocketAddr), Connection>,
+    /// The last heartbeat on each open connection.
+    heartbeats: BTreeMap<String, Vec<u8>>,
+    /// Whether the previous step closed a connection.
+    has_closed: bool,
     listeners: BTreeMap<String, Listener>,
     /// The server that received the last write.
     written_through: Option<SocketAddr>,
@@ -63,6 +68,8 @@ impl Replay {
             order: Vec::new(),
             connections: BTreeMap::new(),
             copies: BTreeMap::new(),
+            heartbeats: BTreeMap::new(),
+            has_closed: false,
             listeners: BTreeMap::new(),
             written_through: None,
         }
@@ -76,6 +83,7 @@ impl Replay {
             Op::Close => {
                 self.connections.remove(&step.conn);
                 self.copies.retain(|(conn, _), _| *conn != step.conn);
+                self.heartbeats.remove(&step.conn);
                 Vec::new()
             }
             Op::Sleep => {
@@ -146,6 +154,7 @@ impl Replay {
         let expected = expected(step, sent.opaque);
         if expected.is_empty() && sent.ext.contains_key("heartbeatTimeoutMills") {
             let sent = self.controller_heartbeat(&step.conn, &bytes).await;
+            self.heartbeats.insert(step.conn.clone(), bytes);
             return sent.err().map(|error| format!("connection: {error}")).into_iter().collect();
         }
         let deadline = Instant::now() + self.patience(step, sent.code);
@@ -165,6 +174,12 @@ impl Replay {
             };
             if differences.is_empty() || Instant::now() >= deadline {
                 return differences;
+            }
+            // An election needs a heartbeat after the close. Real brokers send them, but a recording has only the changes.
+            if self.has_closed {
+                for (conn, heartbeat) in self.heartbeats.clone() {
+                    self.controller_heartbeat(&conn, &heartbeat).await.unwrap();
+                }
             }
             sleep(PAUSE).await;
         }

@@ -10,12 +10,9 @@
 
 use super::Observed;
 use crate::controller::request::TIMEOUT_DEFAULT;
-use crate::liveness::{Heartbeat, Link, STARTING_GAPS, Sighting};
+use crate::liveness::{Heartbeat, Link, NEXT_HEARTBEAT_WITHIN, STARTING_GAPS, Sighting};
 use std::time::Duration;
 use storage::controller::GroupPhase;
-
-/// A running broker sends a heartbeat every second, so its next one arrives within this time.
-pub(crate) const NEXT_HEARTBEAT_WITHIN: Duration = Duration::from_millis(1_500);
 
 /// Whether a replica is alive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,7 +104,12 @@ impl<'a> Observed<'a> {
 
     /// Returns whether some node has been hearing a replica without interruption for this long.
     pub(crate) fn has_run_for(&self, id: i64, duration: Duration) -> bool {
-        self.sightings_of(id).any(|sighting| is_running(sighting) && sighting.steady >= duration)
+        self.runs_of(id, duration).next().is_some()
+    }
+
+    /// Returns the sightings of those nodes.
+    pub(crate) fn runs_of(&self, id: i64, duration: Duration) -> impl Iterator<Item = &'a Sighting> {
+        self.sightings_of(id).filter(move |sighting| is_running(sighting) && sighting.steady >= duration)
     }
 
     /// Returns the longest log that a replica may have, if it is responsive or is waiting for a role.

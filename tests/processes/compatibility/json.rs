@@ -319,7 +319,9 @@ fn fields_of_the_controller_are_kept() {
     fields.command("controller status", &target);
     let group = "--group play-cluster/play-broker-0";
     fields.command("controller import", &format!("--from {at} {group} --dry-run {target}"));
-    fields.command("controller elect", &format!("play-broker-0 --id 2 {target}"));
-    fields.request(&node, "POST", "controller/elect", &json!({"broker": "play-broker-0", "id": 2}));
+    // Without `--id`, because either replica may have won the first election.
+    fields.command("controller elect", &format!("play-broker-0 {target}"));
+    let master = &http::json(&node, "GET", "/api/v1/controller", "")["groups"][0]["master"];
+    fields.request(&node, "POST", "controller/elect", &json!({"broker": "play-broker-0", "id": master}));
     List::read("json-controller").assert_kept(&fields.0);
 }

@@ -136,13 +136,15 @@ impl GroupRequest {
 fn heartbeat(command: &RemotingCommand) -> Result<Heartbeat, Reply> {
     let timeout = optional_number(command, "heartbeatTimeoutMills")?.map(Duration::from_millis);
     let max_offset = optional_number(command, "maxOffset")?;
+    let confirmed = optional_number(command, "confirmOffset")?;
     Ok(Heartbeat {
         id: number(command, "brokerId")?,
         address: name(command, "brokerAddr")?,
         cluster: name(command, "clusterName")?,
         epoch: optional_number(command, "epoch")?.unwrap_or(-1),
         max_offset: max_offset.unwrap_or(-1),
-        has_lost_log: max_offset.is_some() && optional_number(command, "confirmOffset")? > max_offset,
+        has_lost_log: max_offset.is_some() && confirmed > max_offset,
+        confirmed,
         version: Some(command.version),
         priority: optional_number(command, "electionPriority")?.unwrap_or(i32::MAX),
         timeout: timeout.unwrap_or(TIMEOUT_DEFAULT).min(TIMEOUT_MAX),

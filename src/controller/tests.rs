@@ -65,6 +65,7 @@ fn heard(id: i64, idle: u64) -> Sighting {
         max_offset: 100,
         priority: 0,
         has_lost_log: false,
+        confirmed: None,
         version: None,
         timeout: ms(TIMEOUT),
     };

@@ -36,6 +36,9 @@ pub(crate) struct Heartbeat {
     /// The confirmed offset lies beyond the log's end. Sent in the [`Details`].
     #[serde(skip)]
     pub(crate) has_lost_log: bool,
+    /// For a master, the offset that all members of its own copy of the SyncStateSet have reached. Sent in the [`Details`].
+    #[serde(skip)]
+    pub(crate) confirmed: Option<i64>,
     /// The RocketMQ version in the header. Only the node that received the heartbeat knows it.
     #[serde(skip)]
     pub(crate) version: Option<i32>,
@@ -80,6 +83,7 @@ pub(crate) struct Sighting {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Details {
     pub(super) has_lost_log: bool,
+    pub(super) confirmed: Option<i64>,
     pub(super) since_late: Option<Duration>,
 }
 
@@ -114,6 +118,7 @@ impl Survey {
     pub(super) fn details(&self) -> Vec<Details> {
         let details = |Sighting { heartbeat, since_late, .. }: &Sighting| Details {
             has_lost_log: heartbeat.has_lost_log,
+            confirmed: heartbeat.confirmed,
             since_late: *since_late,
         };
         self.groups.values().flatten().map(details).collect()
@@ -122,6 +127,7 @@ impl Survey {
     pub(super) fn with_details(mut self, details: Vec<Details>) -> Self {
         for (sighting, details) in self.groups.values_mut().flatten().zip(details) {
             sighting.heartbeat.has_lost_log = details.has_lost_log;
+            sighting.heartbeat.confirmed = details.confirmed;
             sighting.since_late = details.since_late;
         }
         self
@@ -286,8 +292,13 @@ impl Replicas {
     fn sweep(&mut self, in_service: Duration) {
         self.sweep_due = in_service + SWEEP_EVERY;
         self.groups.retain(|broker, group| {
+            // This heartbeat may be the only proof that another replica lacks messages.
+            let confirmed = |t: &Tracked| t.heartbeat.confirmed.min(Some(t.heartbeat.max_offset));
+            let highest = group.iter().filter_map(confirmed).max();
+            let mut proof = highest.filter(|offset| group.iter().any(|t| t.heartbeat.max_offset < *offset));
             let is_gone = |t: &mut Tracked| {
-                t.link != Link::Open && in_service > t.heard.in_service + t.heartbeat.timeout
+                let is_proof = proof.take_if(|offset| confirmed(t) == Some(*offset)).is_some();
+                t.link != Link::Open && in_service > t.heard.in_service + t.heartbeat.timeout && !is_proof
             };
             for gone in group.extract_if(.., is_gone) {
                 self.count -= 1;

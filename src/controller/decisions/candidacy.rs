@@ -3,6 +3,7 @@
 
 use super::observed::Observed;
 use super::restarts::{self, Doubt, WAIT_TIMEOUTS};
+use super::shortfall::{self, Shortfall};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -26,6 +27,7 @@ pub(in crate::controller) enum Objection {
     /// Its log ends before its own confirmed offset.
     LostLog,
     Restarted(Doubt),
+    Short(Shortfall),
     /// See [`Directive::Exclude`].
     Excluded,
     /// See [`Directive::Stop`].
@@ -54,6 +56,12 @@ impl Objection {
             ),
             Self::Restarted(Doubt::LongerLog(other)) => {
                 format!("has restarted with a shorter log than replica {other}; elect that one")
+            }
+            Self::Short(Shortfall::Certain) => {
+                "lacks messages that the master has confirmed; start that master, or another replica".to_owned()
+            }
+            Self::Short(_) => {
+                "has not shown yet that it has all messages that the master has confirmed; wait for its heartbeats".to_owned()
             }
             Self::Excluded => "is excluded from elections; `controller exclude --undo` ends that".to_owned(),
             Self::Stopping => {
@@ -102,6 +110,7 @@ pub(in crate::controller) fn veto(seen: &Observed<'_>, id: i64) -> Result<(), Ob
         return Err(Objection::LostLog);
     }
     restarts::hold(seen, id).map_or(Ok(()), |doubt| Err(Objection::Restarted(doubt)))?;
+    shortfall::of(seen, id).map_or(Ok(()), |certainty| Err(Objection::Short(certainty)))?;
     // Last, because it passes by itself. A restart has ended the sends.
     if seen.readmitted.contains(&id) && !seen.has_restarted(id) { Err(Objection::Readmitted) } else { Ok(()) }
 }

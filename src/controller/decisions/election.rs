@@ -3,6 +3,7 @@
 use super::candidacy::ranked;
 use super::observed::Observed;
 use super::restarts;
+use super::shortfall::{self, Shortfall};
 use super::winner::{self, NoElection, Occasion, has_living_member};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -49,6 +50,7 @@ fn elect(seen: &Observed<'_>, id: i64, reason: ElectionReason) -> Update {
         reason,
         is_unclean: reason != ElectionReason::First && !before.sync_state_set.contains(&id)
             || restarts::is_unclean(seen, id)
+            || shortfall::of(seen, id) >= Some(Shortfall::Likely)
             || may_go_on_without(seen, id),
         candidates: ranked(seen),
     };
@@ -77,7 +79,9 @@ pub(super) fn record_restart(seen: &Observed<'_>, id: i64) -> Option<Update> {
     if group.master != Some(id) {
         return Some(Update { group, change: GroupChange::Restarted { id } });
     }
-    let seen = &seen.with_group(Arc::new(group));
+    let seen = seen.with_group(Arc::new(group));
+    // The heartbeats of the new process will replace those that show what the old one had confirmed.
+    let seen = &shortfall::drop_members(&seen).map_or(seen.clone(), |group| seen.with_group(Arc::new(group)));
     Some(
         hold(seen, Occasion::MasterRestarted)
             .unwrap_or_else(|_| lose_master(seen, id, ElectionReason::Restarted)),
@@ -87,10 +91,17 @@ pub(super) fn record_restart(seen: &Observed<'_>, id: i64) -> Option<Update> {
 /// Replaces a dead master, or records that the group has none. Does nothing while no replica is running, so
 /// that a group that was unreachable as a whole keeps its master.
 pub(super) fn fail_over(seen: &Observed<'_>, master: i64, reason: ElectionReason) -> Option<Update> {
-    hold(seen, Occasion::MasterDied(reason)).ok().or_else(|| {
+    hold(seen, Occasion::MasterDied(reason)).ok().or_else(|| drop_short_members(seen)).or_else(|| {
         let waits = seen.is_paused() || has_living_member(seen) || seen.candidates().is_empty();
         (!waits).then(|| lose_master(seen, master, reason))
     })
+}
+
+fn drop_short_members(seen: &Observed<'_>) -> Option<Update> {
+    let group = shortfall::drop_members(seen)?;
+    let change =
+        GroupChange::SetChanged { members: group.sync_state_set.clone(), set_epoch: group.set_epoch };
+    Some(Update { group, change })
 }
 
 fn lose_master(seen: &Observed<'_>, master: i64, reason: ElectionReason) -> Update {

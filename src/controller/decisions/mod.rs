@@ -2,7 +2,7 @@
 //!
 //! - `observed`: which replicas are alive, and whether a group's state can be trusted.
 //! - `claims`, `readmissions`: what this node has seen of changes of role.
-//! - `replacement`, `departure`, `candidacy`, `restarts`: whether a master may be replaced, and whether a replica may win.
+//! - `replacement`, `departure`, `candidacy`, `restarts`, `shortfall`: whether a master may be replaced, and whether a replica may win.
 //! - `winner`, `election`, `fence`, `recovery`: who wins, and what that does to a group.
 //! - `rules`, `replies`: the answers to brokers' requests.
 //! - `watchdog`, `newcomers`, `notifier`: what the leader does without a request.
@@ -21,5 +21,6 @@ pub(super) mod replacement;
 pub(super) mod replies;
 pub(super) mod restarts;
 pub(super) mod rules;
+pub(super) mod shortfall;
 pub(super) mod watchdog;
 pub(super) mod winner;

@@ -234,7 +234,10 @@ impl Controller {
                 result,
                 Err(NoElection::Unfit(
                     _,
-                    Objection::Behind(_) | Objection::Unheard(_) | Objection::Readmitted
+                    Objection::Behind(_)
+                        | Objection::Unheard(_)
+                        | Objection::Readmitted
+                        | Objection::Short(_)
                 ))
             )
         })

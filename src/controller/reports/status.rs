@@ -4,6 +4,7 @@ use crate::controller::decisions::candidacy::{self, ranked, veto};
 use crate::controller::decisions::observed::{Claim, Observed, Presence};
 use crate::controller::decisions::replacement::{Objection, may_replace};
 use crate::controller::decisions::restarts::Doubt;
+use crate::controller::decisions::shortfall::Shortfall;
 use serde::{Deserialize, Serialize};
 use storage::command::Name;
 use storage::controller::{Candidate, GroupPhase, id_list};
@@ -196,7 +197,7 @@ fn problem(seen: &Observed<'_>, unix_ms: u64) -> Option<(&'static str, String)> 
             let (id, why) = vetoed?;
             let code = match why {
                 candidacy::Objection::Restarted(Doubt::Missing(_)) => "awaiting-replicas",
-                candidacy::Objection::Readmitted => return Some(("electing", why.explain(seen.broker, id))),
+                candidacy::Objection::Readmitted | candidacy::Objection::Short(Shortfall::Unknown | Shortfall::Likely) => return Some(("electing", why.explain(seen.broker, id))),
                 candidacy::Objection::Excluded => "excluded",
                 _ => "log-lost",
             };

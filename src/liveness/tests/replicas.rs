@@ -17,6 +17,7 @@ fn heartbeat(id: usize) -> Heartbeat {
         max_offset: 0,
         priority: 0,
         has_lost_log: false,
+        confirmed: None,
         version: None,
         timeout: secs(8),
     }
@@ -187,4 +188,22 @@ fn replica_whose_cluster_name_was_corrected_is_seen_with_it() {
     assert!(table.heartbeat(2, 0, 1));
     let sightings = table.replicas.sightings(table.moment(), &["0".into()]);
     assert!(sightings["0"].iter().any(|sighting| sighting.heartbeat == heartbeat(1)));
+}
+
+#[test]
+fn dead_replica_is_kept_while_another_lacks_its_confirmed_offset() {
+    let mut table = Table::new();
+    let beat = |table: &mut Table, id: usize, offset| {
+        let heartbeat = Heartbeat { max_offset: offset, confirmed: Some(offset), ..heartbeat(id) };
+        table.replicas.heartbeat(table.moment(), SessionId(id as u64), &"0".into(), heartbeat).unwrap();
+        table.replicas.sightings(table.moment(), &["0".into()])["0"].len()
+    };
+    for dead in [1, 2] {
+        beat(&mut table, dead, 50);
+        table.replicas.close(secs(0), SessionId(dead as u64), ClosedBy::Peer, secs(0));
+    }
+    for (now, offset, tracked) in [(0, 49, 3), (100, 49, 2), (200, 50, 2), (300, 50, 1)] {
+        table.now = now;
+        assert_eq!(beat(&mut table, 3, offset), tracked, "at {now} s");
+    }
 }

@@ -11,6 +11,7 @@ mod reported_faults;
 mod requests;
 mod routes;
 mod shared_faults;
+mod short_members;
 mod switchover;
 mod upgrade;
 

@@ -1,0 +1,63 @@
+//! Members of the SyncStateSet that lack messages which the master has confirmed. A master after 5.3.3 drops a slave
+//! and acknowledges without it, even if it cannot tell the controller.
+//!
+//! Under load, a slave's last heartbeat nearly always ends before the master's confirmed offset. So offsets are compared
+//! only once the master is gone, and only a clearly newer heartbeat proves anything.
+
+use super::observed::Observed;
+use crate::liveness::{Link, Sighting};
+use std::time::Duration;
+use storage::controller::ControlledGroup;
+
+/// Heartbeats that have been on time for this long are not a backlog from before the master's last one.
+const NEWER_BY: Duration = Duration::from_secs(3);
+
+/// How sure it is that a member lacks confirmed messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::controller) enum Shortfall {
+    /// Its heartbeats are older than the master's.
+    Unknown,
+    /// One arrived later, but may have been held up.
+    Likely,
+    Certain,
+}
+
+/// Returns `None` if the replica has all that the master is known to have confirmed, or is not a slave in the set.
+pub(in crate::controller) fn of(seen: &Observed<'_>, id: i64) -> Option<Shortfall> {
+    let group = &*seen.group;
+    let is_gone = |master: &i64| !seen.is_alive(*master) || seen.has_restarted(*master);
+    let master =
+        group.master.filter(|master| *master != id && group.sync_state_set.contains(&id)).filter(is_gone)?;
+    // Another epoch's offset may belong to a tail that was cut since.
+    let current = seen.sightings_of(master).filter(|s| s.heartbeat.epoch == group.master_epoch);
+    let (confirmed, age) = current.filter_map(|s| Some((s.heartbeat.confirmed?, s.age))).max()?;
+    if seen.sightings_of(id).any(|s| s.heartbeat.max_offset >= confirmed) {
+        return None;
+    }
+    seen.sightings_of(id).map(|sighting| certainty(sighting, age.saturating_sub(sighting.age))).max()
+}
+
+/// `lead` is how much later than the master's this heartbeat arrived.
+fn certainty(sighting: &Sighting, lead: Duration) -> Shortfall {
+    let unbroken = sighting.steady.saturating_sub(sighting.idle).min(lead);
+    let on_time =
+        sighting.since_late.map_or(unbroken, |since| since.saturating_sub(sighting.idle).min(unbroken));
+    if sighting.link == Link::Open
+        && (on_time >= NEWER_BY || unbroken >= sighting.heartbeat.timeout.max(NEWER_BY))
+    {
+        Shortfall::Certain
+    } else if lead.is_zero() {
+        Shortfall::Unknown
+    } else {
+        Shortfall::Likely
+    }
+}
+
+/// Returns the group as the master's own change of the set would have left it, if a member is certainly short.
+pub(super) fn drop_members(seen: &Observed<'_>) -> Option<ControlledGroup> {
+    let mut group = (*seen.group).clone();
+    group.sync_state_set.retain(|id| of(seen, *id) != Some(Shortfall::Certain));
+    group.notes.restarted.retain(|id| group.sync_state_set.contains(id));
+    group.set_epoch = group.set_epoch.checked_add(1)?;
+    (group.sync_state_set != seen.group.sync_state_set).then_some(group)
+}

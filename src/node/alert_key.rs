@@ -29,6 +29,7 @@ impl ClusterKey {
             | AlertKey::UncleanElection
             | AlertKey::FailoverSuspended
             | AlertKey::RefusedBrokers
+            | AlertKey::HiddenTopics
             | AlertKey::NoUsers => (key.name().to_owned(), None),
             AlertKey::StateOf(_) => (STATE_MISMATCH.to_owned(), None),
             AlertKey::OwnDirectory

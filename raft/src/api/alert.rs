@@ -131,6 +131,8 @@ pub enum AlertKey {
     Clock,
     /// The leader keeps changing, and not because of transfers or crashes.
     LeaderChanges,
+    /// A recently elected master lacks topics that its predecessor had.
+    HiddenTopics,
 }
 
 const CREDENTIALS: &str = "credentials";
@@ -184,6 +186,7 @@ impl AlertKey {
             Self::DiskInodes => "disk inodes",
             Self::Clock => "clock",
             Self::LeaderChanges => "leader changes",
+            Self::HiddenTopics => "hidden topics",
             Self::Unknown(key) => key,
         }
     }
@@ -215,7 +218,7 @@ impl AlertKey {
     /// Returns one key of each kind.
     #[doc(hidden)]
     #[must_use]
-    pub fn all(id: NodeId, credentials: &str) -> [Self; 39] {
+    pub fn all(id: NodeId, credentials: &str) -> [Self; 40] {
         [
             Self::NoLeader,
             Self::Unreached,
@@ -256,6 +259,7 @@ impl AlertKey {
             Self::DiskInodes,
             Self::Clock,
             Self::LeaderChanges,
+            Self::HiddenTopics,
         ]
     }
 }

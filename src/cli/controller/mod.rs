@@ -112,6 +112,9 @@ async fn status(name: Option<&str>, target: &Target) -> Result<(), Failure> {
         if let Some(problem) = &group.problem {
             output::line(&format!("{}: {}", group.broker, problem.text))?;
         }
+        for hidden in &group.hidden_topics {
+            output::line(&format!("{}: {hidden}", group.broker))?;
+        }
     }
     Ok(())
 }

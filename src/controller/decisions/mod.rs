@@ -1,7 +1,7 @@
 //! What the controller decides, as pure functions and state machines. Nothing here waits, or reads a clock.
 //!
 //! - `observed`: which replicas are alive, and whether a group's state can be trusted.
-//! - `claims`, `readmissions`: what this node has seen of changes of role.
+//! - `claims`, `readmissions`, `hidden_topics`: what this node has seen of changes of role.
 //! - `replacement`, `departure`, `candidacy`, `restarts`, `shortfall`: whether a master may be replaced, and whether a replica may win.
 //! - `winner`, `election`, `fence`, `recovery`: who wins, and what that does to a group.
 //! - `rules`, `replies`: the answers to brokers' requests.
@@ -12,6 +12,7 @@ pub(super) mod claims;
 pub(super) mod departure;
 pub(super) mod election;
 pub(super) mod fence;
+pub(super) mod hidden_topics;
 pub(super) mod newcomers;
 pub(super) mod notifier;
 pub(super) mod observed;

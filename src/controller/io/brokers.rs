@@ -81,7 +81,7 @@ pub(in crate::controller) async fn max_offset(brokers: &dyn Brokers, address: &s
 /// What clients see of a topic.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Topic {
-    read_queues: Option<i64>,
+    pub(super) read_queues: Option<i64>,
     write_queues: Option<i64>,
     permission: Option<i64>,
 }

@@ -1,7 +1,7 @@
 //! The parts that wait: for surveys, for Raft and for brokers. They leave the rules to [`super::decisions`].
 //!
 //! - `leader`: the leader's task.
-//! - `brokers`: the questions to brokers, which `inquiry`, `topics`, `fence_probe` and `stopping_masters` ask.
+//! - `brokers`: the questions to brokers, which `inquiry`, `topics`, `topic_watch`, `fence_probe` and `stopping_masters` ask.
 //! - `operations`, `switchover`, `maintenance`: an operator's commands.
 
 pub(super) mod brokers;
@@ -12,4 +12,5 @@ pub(super) mod maintenance;
 pub(super) mod operations;
 pub(super) mod stopping_masters;
 pub(super) mod switchover;
+pub(super) mod topic_watch;
 pub(super) mod topics;

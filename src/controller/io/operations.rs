@@ -5,6 +5,7 @@ use crate::controller::decisions::election::{self, Update};
 use crate::controller::decisions::observed::Observed;
 use crate::controller::decisions::recovery::{self, ForeignGroup};
 use crate::controller::decisions::winner::{NoElection, Occasion};
+use crate::controller::reports::hidden::HiddenTopic;
 use crate::controller::reports::status::GroupStatus;
 use crate::controller::{Caller, Controller, Error, RETRY_DELAY};
 use crate::liveness::NEXT_HEARTBEAT_WITHIN;
@@ -22,10 +23,12 @@ impl Controller {
         brokers.sort_unstable();
         brokers.dedup();
         let survey = self.survey(&brokers, deadline).await?;
-        Ok(brokers
-            .iter()
-            .map(|broker| GroupStatus::of(&self.observe(&table, broker, &survey), self.runtime.unix_ms()))
-            .collect())
+        let status = |broker: &Name| {
+            let status = GroupStatus::of(&self.observe(&table, broker, &survey), self.runtime.unix_ms());
+            let hidden_topics = HiddenTopic::all(&self.troubles.lock().hidden, &table, broker).collect();
+            GroupStatus { hidden_topics, ..status }
+        };
+        Ok(brokers.iter().map(status).collect())
     }
 
     /// Makes `id`, or the best other replica, the master. Returns `None` if it already is.

@@ -1,6 +1,8 @@
 //! The controller's alerts.
 
+use super::hidden::HiddenTopic;
 use crate::controller::decisions::claims::Claims;
+use crate::controller::decisions::hidden_topics::HiddenTopics;
 use crate::controller::decisions::observed::Observed;
 use crate::controller::decisions::rules::Refusal;
 use crate::liveness::Survey;
@@ -38,6 +40,7 @@ pub(in crate::controller) struct Troubles {
     dead_masters: Vec<Name>,
     held: Vec<Name>,
     pub(in crate::controller) claims: Claims,
+    pub(in crate::controller) hidden: HiddenTopics,
 }
 
 /// The groups that need attention, by kind of problem.
@@ -51,6 +54,9 @@ pub(crate) struct Summary {
     /// Broker names whose brokers this node has refused lately.
     pub(crate) refused: Vec<Name>,
     refusals: BTreeSet<Refusal>,
+    with_hidden_topics: Vec<Name>,
+    /// The first few of their topics.
+    hidden_topics: Vec<HiddenTopic>,
     is_off: bool,
     /// The broker names and addresses of refused plain masters.
     pub(in crate::controller) plain: Vec<(Name, Name)>,
@@ -111,7 +117,14 @@ impl Troubles {
         };
         let refused = || self.refused.iter().filter(|(_, (at, _))| now < *at + REFUSAL_ALERT_FOR);
         let plain = self.plain.iter().filter(|(_, (at, _))| now < *at + PLAIN_ALERT_FOR);
+        let hidden = |name: &Name| {
+            HiddenTopic::all(&self.hidden, table, name).take(ALERT_NAMES_MAX).collect::<Vec<_>>()
+        };
+        let with_hidden_topics =
+            groups_where(&|name, group| group.master.is_some() && self.hidden.of(name).next().is_some());
         Summary {
+            hidden_topics: with_hidden_topics.iter().flat_map(hidden).take(ALERT_NAMES_MAX).collect(),
+            with_hidden_topics,
             groups: table.controlled_groups().count(),
             without_master: groups_where(&|name, group| {
                 let survey = Survey::default();
@@ -150,18 +163,26 @@ fn has_only_excluded_slaves(table: &RouteInfo, broker: &str, group: &ControlledG
 }
 
 /// The alerts about groups, in the order of [`Summary::troubled`].
-pub(crate) const GROUP_ALERTS: [AlertKey; 5] = [
+pub(crate) const GROUP_ALERTS: [AlertKey; 6] = [
     AlertKey::NoMaster,
     AlertKey::SingleCopy,
     AlertKey::UncleanElection,
     AlertKey::FailoverSuspended,
     AlertKey::RefusedBrokers,
+    AlertKey::HiddenTopics,
 ];
 
 impl Summary {
     /// Returns each alert's groups.
     pub(crate) fn troubled(&self) -> impl Iterator<Item = (AlertKey, &Vec<Name>)> {
-        let groups = [&self.without_master, &self.single_copy, &self.unclean, &self.suspended, &self.refused];
+        let groups = [
+            &self.without_master,
+            &self.single_copy,
+            &self.unclean,
+            &self.suspended,
+            &self.refused,
+            &self.with_hidden_topics,
+        ];
         GROUP_ALERTS.into_iter().zip(groups)
     }
 
@@ -188,6 +209,10 @@ impl Summary {
                 STATUS,
             )
         };
+        let commands: Vec<_> =
+            self.hidden_topics.iter().map(|hidden| format!("`{}`", hidden.command)).collect();
+        let hidden_advice =
+            format!("Run {}. `raft-namesrv controller status` lists all", commands.join(", "));
         let texts = [
             ("no living master", STATUS),
             (
@@ -197,6 +222,10 @@ impl Summary {
             ("an unclean election in the last hour may have lost messages", "See `raft-namesrv why NAME`"),
             suspended,
             ("the controller refuses brokers", &refused_advice),
+            (
+                "the new master lacks recent topics or queues, so their messages cannot be read",
+                &hidden_advice,
+            ),
         ];
         let raised = self.troubled().zip(texts).filter(|((_, brokers), _)| !brokers.is_empty());
         let alert = |((key, brokers), (what, advice)): ((AlertKey, &Vec<Name>), _)| {

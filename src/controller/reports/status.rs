@@ -1,5 +1,6 @@
 //! Each group's status, as operators see it.
 
+use super::hidden::HiddenTopic;
 use crate::controller::decisions::candidacy::{self, ranked, veto};
 use crate::controller::decisions::observed::{Claim, Observed, Presence};
 use crate::controller::decisions::replacement::{Objection, may_replace};
@@ -29,6 +30,8 @@ pub(crate) struct GroupStatus {
     pub(crate) problem: Option<Problem>,
     #[serde(default)]
     pub(crate) maintenance: Vec<Maintenance>,
+    #[serde(default)]
+    pub(crate) hidden_topics: Vec<HiddenTopic>,
 }
 
 /// A directive that applies to a group.
@@ -104,6 +107,7 @@ impl GroupStatus {
             sync_state_set_epoch: group.set_epoch,
             replicas: replicas.collect(),
             maintenance: maintenance(seen),
+            hidden_topics: Vec::new(),
             problem: problem(seen, unix_ms)
                 .map(|(code, text)| Problem { code: code.to_owned(), text: text + &removal_advice(seen) }),
         }

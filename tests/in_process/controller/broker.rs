@@ -141,10 +141,20 @@ impl Identity {
 
     /// Builds the nameserver registration that follows a role change. One of its topics is named after the group.
     pub(crate) fn register_route(&self, is_master: bool, master_epoch: i32) -> RemotingCommand {
+        self.registration(is_master, master_epoch, &[])
+    }
+
+    /// Builds a master's registration that also lists [`Self::topics`].
+    pub(crate) fn register_topics(&self, master_epoch: i32) -> RemotingCommand {
+        self.registration(true, master_epoch, self.topics)
+    }
+
+    fn registration(&self, is_master: bool, master_epoch: i32, more: &[(&str, u8)]) -> RemotingCommand {
         let epoch = i64::from(master_epoch);
-        let version =
-            DataVersion { counter: epoch, state_version: epoch, timestamp: 1_700_000_000_000 + epoch };
-        let topics = TopicTable::new(version, [(&*self.name, 4), ("shared", 4)]);
+        let counter = epoch + more.iter().map(|(_, queues)| i64::from(*queues)).sum::<i64>();
+        let version = DataVersion { counter, state_version: epoch, timestamp: 1_700_000_000_000 + counter };
+        let more = more.iter().map(|(topic, queues)| (*topic, u64::from(*queues)));
+        let topics = TopicTable::new(version, [(&*self.name, 4), ("shared", 4)].into_iter().chain(more));
         let id = if is_master { 0 } else { self.id.try_into().unwrap() };
         let header =
             BrokerHeader { cluster: "C".into(), name: self.name.clone(), address: self.address.clone(), id };

@@ -3,6 +3,7 @@
 
 mod availability;
 pub(crate) mod broker;
+mod hidden_topics;
 mod java_quirks;
 mod lost_logs;
 mod newcomers;

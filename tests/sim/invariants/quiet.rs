@@ -45,7 +45,7 @@ pub(crate) struct Causes {
     pub(crate) drained: Vec<Name>,
     /// The controlled group whose slaves stay down.
     pub(crate) without_slaves: Option<Name>,
-    /// Deaths and unclean elections are reported for an hour, and frequent changes of leader for two minutes.
+    /// Deaths, unclean elections and hidden topics are reported for an hour, and frequent changes of leader for two minutes.
     pub(crate) is_within_the_hour: bool,
 }
 
@@ -61,7 +61,9 @@ impl Causes {
     fn explain_alert(&self, alert: &Alert) -> bool {
         match AlertKey::decode(&alert.key) {
             AlertKey::SingleCopy | AlertKey::EvictionGuard => self.without_slaves.is_some(),
-            AlertKey::UncleanElection | AlertKey::LeaderChanges => self.is_within_the_hour,
+            AlertKey::UncleanElection | AlertKey::HiddenTopics | AlertKey::LeaderChanges => {
+                self.is_within_the_hour
+            }
             _ => false,
         }
     }

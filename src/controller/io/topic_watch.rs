@@ -1,0 +1,44 @@
+//! Asks the winners of elections whether they have their groups' newest topics. Every node does, so that each can report it.
+
+use super::brokers::{self, Brokers};
+use crate::controller::Controller;
+use crate::controller::reports::hidden::HiddenTopic;
+use futures_util::{StreamExt, stream};
+use std::time::Duration;
+use storage::RouteInfo;
+use storage::command::Name;
+use tokio::time::sleep;
+
+const LOG_TARGET: &str = "raft_namesrv::controller::alerts";
+const INTERVAL: Duration = Duration::from_secs(2);
+/// An answer can have many megabytes.
+const QUESTIONS_MAX: usize = 4;
+const LOGGED_MAX: usize = 100;
+
+impl Controller {
+    /// Runs until the future is dropped.
+    pub(crate) async fn watch_topics(&self, brokers: &dyn Brokers) {
+        loop {
+            sleep(INTERVAL).await;
+            let table = self.node.table();
+            if table.is_controller() && self.node.is_current() {
+                let due = self.troubles.lock().hidden.due(&table, self.runtime.unix_ms());
+                let ask = |broker| self.ask_for_topics(brokers, &table, broker);
+                stream::iter(due).for_each_concurrent(QUESTIONS_MAX, ask).await;
+            }
+        }
+    }
+
+    async fn ask_for_topics(&self, brokers: &dyn Brokers, table: &RouteInfo, broker: Name) {
+        let Some(master) = table.controlled_group(&broker).master_address().cloned() else { return };
+        let listed = brokers::topics(brokers, &master).await.map(|topics| {
+            topics.into_iter().map(|(name, topic)| (name, topic.read_queues.unwrap_or(i64::MAX))).collect()
+        });
+        let mut troubles = self.troubles.lock();
+        if troubles.hidden.note(table, &broker, listed.as_ref(), self.runtime.unix_ms()) {
+            for hidden in HiddenTopic::all(&troubles.hidden, table, &broker).take(LOGGED_MAX) {
+                tracing::warn!(target: LOG_TARGET, "{}", format!("{broker}: {hidden}").escape_debug());
+            }
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! How operators are told of a topic that an election has hidden.
+
+use crate::controller::decisions::hidden_topics::HiddenTopics;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use storage::RouteInfo;
+use storage::command::{Name, QueueConfig};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct HiddenTopic {
+    pub(crate) topic: Name,
+    /// The command that creates it again.
+    pub(crate) command: String,
+}
+
+impl HiddenTopic {
+    /// Returns none while the group has no master to create them at.
+    pub(in crate::controller) fn all(
+        found: &HiddenTopics,
+        table: &RouteInfo,
+        broker: &str,
+    ) -> impl Iterator<Item = Self> {
+        let master = table.controlled_group(broker).master_address().cloned();
+        found.of(broker).filter_map(move |(topic, QueueConfig { read, write, perm, .. })| {
+            let (master, name) = (shell_word(master.as_ref()?), shell_word(topic));
+            let command = format!("mqadmin updateTopic -b {master} -t {name} -r {read} -w {write} -p {perm}");
+            Some(Self { topic: topic.clone(), command })
+        })
+    }
+}
+
+impl fmt::Display for HiddenTopic {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { topic, command } = self;
+        write!(
+            f,
+            "the new master lacks the topic {topic} or some of its queues, so their messages cannot be read. \
+             Create it again with `{command}`"
+        )
+    }
+}
+
+/// A topic's name may contain `|`.
+fn shell_word(text: &str) -> String {
+    let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "%_-.:".contains(c));
+    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
+}

@@ -1,0 +1,149 @@
+//! A winner that has not copied its master's newest topics.
+
+use super::broker::{Identity, Replica, ask};
+use super::{NAME, cluster, group, until_master};
+use crate::client::request;
+use crate::nodes::{self, Node, until};
+use raft_namesrv::test_kit::peek_alerts;
+use std::time::Duration;
+use tokio::time::sleep;
+
+type Topics = &'static [(&'static str, u8)];
+
+const OLD: Topics = &[("old", 4)];
+const WITH_NEW: Topics = &[("old", 4), ("new", 8), ("%RETRY%group", 1)];
+
+/// Gives a master these topics, and registers them.
+async fn register(master: &Replica, epoch: i32, topics: Topics) {
+    master.update(|me| me.topics = topics).await;
+    assert_eq!(master.ask(&master.identity().register_topics(epoch)).await.code, 0);
+}
+
+/// Returns the winner of a failover from a master with these topics. The winner has only [`OLD`].
+async fn fail_over(nodes: &[Node], topics: Topics, before: impl FnOnce(&mut Identity)) -> Replica {
+    let [master, slave] = group(nodes).await;
+    register(&master, 1, OLD).await;
+    register(&master, 1, topics).await;
+    slave.update(|me| me.topics = OLD).await;
+    slave.update(before).await;
+    master.kill().await;
+    until_master(&nodes[0], Some(2)).await;
+    slave
+}
+
+fn alert(node: &Node) -> Option<String> {
+    peek_alerts(&node.running).into_iter().find(|alert| alert.key == "hidden topics").map(|alert| alert.text)
+}
+
+async fn until_named(nodes: &[Node], command: &str) {
+    let is_named = |node| alert(node).is_some_and(|text| text.contains(command));
+    until(command, async || nodes.iter().all(is_named)).await;
+}
+
+async fn assert_no_alert(nodes: &[Node]) {
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(nodes.iter().find_map(alert), None);
+}
+
+async fn delete(node: &Node, topic: &str) {
+    assert_eq!(ask(node.address(), &request(216, &[("topic", topic)])).await.code, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn topic_is_named_until_the_master_has_all_its_queues() {
+    let nodes = cluster(3).await;
+    let winner = fail_over(&nodes, WITH_NEW, |_| {}).await;
+    let command = format!("Run `mqadmin updateTopic -b {} -t new -r 8 -w 8 -p 6`. ", winner.address());
+    until_named(&nodes, &command).await;
+    // As when a send creates it on demand.
+    register(&winner, 2, &[("old", 4), ("new", 4)]).await;
+    sleep(Duration::from_secs(10)).await;
+    until_named(&nodes, &command).await;
+    register(&winner, 2, &[("old", 4), ("new", 8)]).await;
+    assert_no_alert(&nodes).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn added_queues_and_large_changes_are_named_too() {
+    const MANY: Topics = &[
+        ("old", 4),
+        ("a|b", 1),
+        ("b", 1),
+        ("c", 1),
+        ("d", 1),
+        ("e", 1),
+        ("f", 1),
+        ("g1", 1),
+        ("h", 1),
+        ("i", 1),
+        ("j", 1),
+        ("k", 1),
+    ];
+    for (topics, command) in
+        [(&[("old", 6)][..], "-t old -r 6 "), (MANY, "-t 'a|b' -r 1 "), (MANY, "-t e -r 1 ")]
+    {
+        let nodes = cluster(1).await;
+        let _winner = fail_over(&nodes, topics, |_| {}).await;
+        until_named(&nodes, command).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_that_restarts_names_it_again() {
+    let mut nodes = cluster(3).await;
+    let _winner = fail_over(&nodes, WITH_NEW, |_| {}).await;
+    let restarted = nodes.remove(2).kill().await.start().await;
+    until_named(&[restarted], "-t new ").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn copied_topic_is_not_named_even_if_it_is_removed_later() {
+    let nodes = cluster(1).await;
+    let winner = fail_over(&nodes, WITH_NEW, |me| me.topics = WITH_NEW).await;
+    assert_no_alert(&nodes).await;
+    register(&winner, 2, OLD).await;
+    assert_no_alert(&nodes).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn deleted_topic_is_not_named() {
+    let nodes = cluster(1).await;
+    let [master, slave] = group(&nodes).await;
+    register(&master, 1, &[("early", 1), ("late", 1)]).await;
+    delete(&nodes[0], "early").await;
+    master.kill().await;
+    until_named(
+        &nodes,
+        &format!("Run `mqadmin updateTopic -b {} -t late -r 1 -w 1 -p 6`. ", slave.address()),
+    )
+    .await;
+    delete(&nodes[0], "late").await;
+    assert_no_alert(&nodes).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn deleted_topic_is_named_if_it_was_created_again_later() {
+    let nodes = cluster(1).await;
+    let [master, slave] = group(&nodes).await;
+    register(&master, 1, &[("again", 1), ("late", 1)]).await;
+    delete(&nodes[0], "again").await;
+    sleep(Duration::from_secs(40)).await;
+    delete(&nodes[0], "late").await;
+    register(&master, 1, &[("again", 2), ("late", 2)]).await;
+    master.kill().await;
+    let command = format!("Run `mqadmin updateTopic -b {} -t again -r 2 -w 2 -p 6`. ", slave.address());
+    until_named(&nodes, &command).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn winner_that_refuses_questions_is_judged_by_its_registrations() {
+    let nodes = cluster(1).await;
+    let winner = fail_over(&nodes, WITH_NEW, |me| me.refuses = true).await;
+    assert_no_alert(&nodes).await;
+    for _ in 0..3 {
+        register(&winner, 2, OLD).await;
+    }
+    nodes::same_revision(&nodes).await;
+    assert!(nodes[0].running.node.table().queue("new", NAME).is_none());
+    until_named(&nodes, "-t new ").await;
+}

@@ -9,7 +9,7 @@
 #         recordings  nothing; accepted for older callers
 #         monitoring  Prometheus, promtool, curl and jq, for scripts/monitoring-test.sh
 #         page        Chromium and a font, for scripts/page-test.sh (which also needs Node.js 20 or later)
-#         interop     JDK 17, Maven, Go, Python 3, OpenSSL, ip, socat, jq, HAProxy, for scripts/interop.sh and the other scripts that run RocketMQ
+#         interop     JDK 17, Maven, Go, Python 3, OpenSSL, ip, socat, jq, HAProxy, nft, for scripts/interop.sh and the other scripts that run RocketMQ
 #         containers  dockerd, docker-compose, debootstrap, for scripts/compose-test.sh
 #         compose     BusyBox; Compose 2 (conda-forge, by micromamba), for scripts/compose-test.sh
 #         kubernetes  etcd, CNI plugins; Kubernetes, Helm, CoreDNS (conda-forge, by micromamba), for scripts/kubernetes-test.sh
@@ -75,6 +75,7 @@ for group in "$@"; do
       need unshare util-linux
       need socat socat
       need haproxy haproxy
+      need nft nftables
       need jq jq
       ;;
     containers)

@@ -7,14 +7,16 @@ proxy_jars() {
   fetch_jars "$2" "-Drocketmq.artifact=$1" && cat "$work/classpath-$2"
 }
 
-# The Proxy listens on all interfaces. Everything is fetched first, because the private network has no way out.
+# The Proxy listens on all interfaces, and --mix filters packets. Everything is fetched first, because the private network has no way out.
 restart_without_network() {
-  [ "$(id -u)" = 0 ] || die "--proxy needs root, for a network namespace"
+  [ "$(id -u)" = 0 ] || die "--$scenario needs root, for a network namespace"
   fetch_jars "$release"
   INTEROP_JARS=$(cat "$work/classpath-$release")
-  PROXY_JARS=$(proxy_jars rocketmq-proxy "$release")
-  GRPC_JARS=$(proxy_jars rocketmq-client-java 5.0.8)
-  export INTEROP_JARS PROXY_JARS GRPC_JARS PATH=$PATH:/usr/sbin:/sbin
+  if [ "$scenario" = proxy ]; then
+    PROXY_JARS=$(proxy_jars rocketmq-proxy "$release")
+    GRPC_JARS=$(proxy_jars rocketmq-client-java 5.0.8)
+  fi
+  export INTEROP_JARS PROXY_JARS GRPC_JARS ISOLATED_PID=$$ PATH=$PATH:/usr/sbin:/sbin
   rm -rf "$work"
   # shellcheck disable=SC2016  # expanded by the inner shell
   exec unshare --net sh -c 'ip link set lo up && exec "$0" "$@"' "$0" "$@"

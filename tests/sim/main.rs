@@ -209,7 +209,7 @@ fn report_faults(done: &[Outcome]) {
     );
     let losses =
         invariants::losses::ROWS.map(|(loss, _)| format!("{} {loss:?}", count(&format!("{loss:?}"))));
-    println!("messages that no controller could have saved: {}", losses.join(", "));
+    println!("messages lost in ways that the manual lists: {}", losses.join(", "));
     let missing: Vec<_> = counts.iter().filter(|(count, _)| *count == 0).map(|(_, kind)| kind).collect();
     assert!(done.len() < 160 || missing.is_empty(), "these never occurred: {missing:?}");
 }

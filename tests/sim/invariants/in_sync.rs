@@ -1,7 +1,7 @@
 //! The winner of an election comes from the SyncStateSet, and an acknowledged message is on the master and on every
 //! other member of the set.
 //!
-//! The exceptions are the [`Loss`]es that no controller can prevent. Each excuses only the messages that it has
+//! The exceptions are the [`Loss`]es that the manual lists. Each excuses only the messages that it has
 //! touched, so a run in which one occurs still checks all others.
 
 use super::losses::Loss;

@@ -1,4 +1,4 @@
-//! The rows of the manual's two tables of unpreventable losses that the simulated brokers can cause.
+//! The rows of the manual's table of remaining losses that the simulated brokers can cause.
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Loss {
@@ -30,13 +30,9 @@ pub(crate) const ROWS: [(Loss, &str); 10] = [
 
 #[test]
 fn every_excused_loss_is_in_the_manual() {
-    let section = |page: &str, heading: &str| {
-        let page = std::fs::read_to_string(format!("{}/docs/{page}", env!("CARGO_MANIFEST_DIR"))).unwrap();
-        page.split_once(heading).unwrap().1.split("\n#").next().unwrap().to_owned()
-    };
-    let tables = section("controller.md", "### What no controller can prevent")
-        + &section("design/elections.md", "## Losses that the brokers' code allows");
+    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/controller.md")).unwrap();
+    let table = page.split_once("### Remaining losses").unwrap().1.split("\n#").next().unwrap();
     for (loss, words) in ROWS {
-        assert!(tables.contains(words), "{loss:?} has no row");
+        assert!(table.contains(words), "{loss:?} has no row");
     }
 }

@@ -329,6 +329,13 @@ impl Replica {
         self.stalled_until = until;
     }
 
+    /// Closes its connections to the nodes, as a proxy does that stops.
+    pub(crate) fn close_connections(&self, until: Moment) {
+        self.shared.log(|| format!("loses its proxy until {until:?}"));
+        self.state().process.refused_until = until;
+        self.state().order_all(|| link::Order::Close);
+    }
+
     /// Cuts the link to a node, and the reverse direction if `both` is set. The caller heals it by `until`.
     pub(crate) fn cut_from(&mut self, node: NodeId, both: bool, until: Moment) {
         self.shared.log(|| format!("is cut off from node {node} until {until:?} (both ways: {both})"));

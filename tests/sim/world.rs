@@ -9,6 +9,7 @@ mod links;
 mod maintenance;
 mod membership;
 mod phases;
+pub(crate) mod promises;
 mod quiet;
 mod registrations;
 pub(crate) mod restore;

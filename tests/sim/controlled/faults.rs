@@ -189,7 +189,7 @@ impl ReplicaFaults {
                 replicas[any].stall_until(until);
                 self.scheduled.push((until, Action::Resume(any)));
             }
-            ReplicaFault::LinkBreaks => replicas[any].state().process.upstream = None,
+            ReplicaFault::LinkBreaks => replicas[any].state().break_link(),
             ReplicaFault::SlowPromotion => {
                 replicas[any].state().indexing_until = until;
                 self.scheduled.push((until, Action::Index(any)));

@@ -27,6 +27,7 @@ pub(super) enum Order {
     Heartbeat,
     Register,
     Unregister,
+    Close,
     Call(RemotingCommand, oneshot::Sender<RemotingCommand>),
 }
 
@@ -50,6 +51,10 @@ impl Shared {
     pub(super) async fn keep_connected(self: Arc<Self>, node: NodeId, mut dice: Dice) {
         let address = client_address(node);
         loop {
+            let refused_until = self.state().process.refused_until;
+            if self.clock.now() < refused_until {
+                self.clock.sleep_until(refused_until).await;
+            }
             let connecting =
                 self.network.connect(self.host_id, self.clock, &address, Some(REGISTRATION_TIMEOUT));
             if let Ok(Ok(stream)) = timeout(REQUEST_TIMEOUT, connecting).await {
@@ -142,6 +147,7 @@ impl Link<'_> {
     async fn send(&mut self, order: Order) -> io::Result<()> {
         let now = self.replica.clock.now();
         let (mut request, limit, purpose) = match order {
+            Order::Close => return Err(io::ErrorKind::ConnectionReset.into()),
             Order::Heartbeat if !self.replica.uses_controller() => return Ok(()),
             Order::Register if self.replica.state().process.is_stopping => return Ok(()),
             Order::Heartbeat => return self.client.send(&self.replica.heartbeat()).await,

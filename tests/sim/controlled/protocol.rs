@@ -110,6 +110,9 @@ impl Session {
         let request = {
             let mut state = self.replica.state();
             let Some(set) = state.process.sets.send_next() else { return false };
+            if state.process.loses_proposals {
+                return false;
+            }
             let body = json!({"syncStateSet": set, "syncStateSetEpoch": state.process.sets.epoch});
             self.replica
                 .request(ALTER_SYNC_STATE_SET)

@@ -240,7 +240,8 @@ impl State {
     fn grow_set(&mut self, id: i64) {
         let link = &self.process.slaves[&id];
         let needed = self.store.confirmed.max(self.store.last_epoch().start).max(link.target);
-        if self.is_master() && !self.process.sets.local.contains(&id) && link.reported >= Some(needed) {
+        let proposes = self.is_master() || self.process.is_half_promoted;
+        if proposes && !self.process.sets.local.contains(&id) && link.reported >= Some(needed) {
             self.process.sets.propose(&self.process.sets.local | &BTreeSet::from([id]));
         }
     }

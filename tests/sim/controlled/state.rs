@@ -73,6 +73,14 @@ pub(super) struct Process {
     pub(super) is_stopping: bool,
     /// Until this time, its `controllerAddr` names another controller.
     pub(super) foreign_until: Moment,
+    /// Until this time, it cannot connect to a node.
+    pub(super) refused_until: Moment,
+    /// Its next change to the master's role fails halfway.
+    fails_promotion: bool,
+    /// It has stored the epoch that it won, and proposes sets, but is still a slave.
+    pub(super) is_half_promoted: bool,
+    /// No proposal of a set reaches a node.
+    pub(super) loses_proposals: bool,
     pub(super) role: Option<Role>,
     /// The role that it is changing to, which blocks later ones.
     next_role: Option<Role>,
@@ -141,6 +149,23 @@ impl State {
         self.process.links.contains_key(&node)
     }
 
+    pub(crate) fn fail_next_promotion(&mut self) {
+        self.process.fails_promotion = true;
+    }
+
+    pub(crate) fn lose_all_proposals(&mut self) {
+        self.process.loses_proposals = true;
+    }
+
+    pub(crate) fn break_link(&mut self) {
+        self.process.upstream = None;
+    }
+
+    /// Returns a master's confirmed offset, unless its heartbeats name an earlier epoch.
+    pub(crate) fn confirmed_in_own_epoch(&self) -> Option<usize> {
+        (self.store.last_epoch().number == self.master_epoch()).then_some(self.store.confirmed)
+    }
+
     pub(super) fn hang(&mut self) {
         self.process.parked.get_or_insert_default();
     }
@@ -174,6 +199,12 @@ impl State {
         if view.master == self.id {
             self.process.sets.take(&view.set, view.set_epoch);
             self.store.begin_epoch(view.master_epoch);
+        }
+        self.process.is_half_promoted =
+            view.master == self.id && std::mem::take(&mut self.process.fails_promotion);
+        if let Some(role) = self.process.role.as_mut().filter(|_| self.process.is_half_promoted) {
+            role.epoch = view.master_epoch;
+            return true;
         }
         self.process.next_role = Some(Role { master, epoch: view.master_epoch });
         self.finish_role_change(now);

@@ -142,6 +142,7 @@ pub(crate) fn expected() -> impl Iterator<Item = String> {
     let tasks = Task::ALL.map(|task| format!("{task:?}"));
     let of_probes = Disturbance::ALL.map(|kind| format!("{kind:?}"));
     of_nodes
+        .chain(crate::world::promises::OCCURRENCES.map(str::to_owned))
         .chain(of_brokers)
         .chain(of_probes)
         .chain(of_replicas)

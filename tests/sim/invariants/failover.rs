@@ -7,6 +7,10 @@ use std::time::Duration;
 
 /// Time to notice a death, survey the nodes and apply the election, allowing for late packets.
 const ELECTED_WITHIN: Duration = Duration::from_millis(2_500);
+/// A running master would have reconnected by then.
+pub(crate) const CLOSE_COUNTS_AFTER: Duration = Duration::from_millis(1_250);
+/// A member that lacks confirmed messages has shown that this long after the master's last heartbeat.
+pub(crate) const DROPPED_AFTER: Duration = Duration::from_millis(3_500);
 /// A replica that may have been the master cannot win for this long after it has entered the set.
 pub(crate) const HELD_BACK_FOR: Duration = Duration::from_secs(4);
 

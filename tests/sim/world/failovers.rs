@@ -34,7 +34,7 @@ impl World {
         self.groups.position(group, master)
     }
 
-    fn slave_of(&self, group: &Name) -> Option<usize> {
+    pub(super) fn slave_of(&self, group: &Name) -> Option<usize> {
         let view = self.record.lock().epochs.newest(group);
         let mut slaves = view.set.iter().filter(|id| Some(**id) != view.master);
         slaves.find_map(|id| self.groups.position(group, *id))
@@ -122,6 +122,7 @@ impl World {
             self.replace_slave(&group, &mut dice)?;
         }
         self.groups.clean_old_ids(&self.table(), self.leader(), &self.outside);
+        self.check_promises(&group, seed)?;
         match dice.within(0, 5) {
             0 => self.cut_master_off_from_leader(&group)?,
             1 => self.kill_only_copy(&group)?,
@@ -147,17 +148,18 @@ impl World {
             // Neither a node nor a slave hears of this in time.
             self.groups.replicas[master].state().change_topic(self.now);
         }
+        let held_back = self.time_until_one_may_win(group).max(self.time_to_drop_slaves(group, master));
         let mut silence = self.groups.timeout;
         match failure {
             Failure::Killed if is_trusted => {
                 self.groups.replicas[master].die(true);
-                silence = Duration::ZERO;
+                silence = failover::CLOSE_COUNTS_AFTER;
             }
             Failure::Killed => self.groups.replicas[master].die(true),
             Failure::Vanished => self.groups.replicas[master].die(false),
             Failure::Hung => self.groups.replicas[master].hang(),
         }
-        let limit = failover::limit(silence.max(self.time_until_one_may_win(group)), 2 * self.extra_time);
+        let limit = failover::limit(silence.max(held_back), 2 * self.extra_time);
         let latest = self.now + limit;
         while failover::is_due(&before, &self.record.lock().epochs.newest(group)) {
             if self.now > latest {
@@ -177,6 +179,14 @@ impl World {
         let joined_at = |id: &i64| self.record.lock().elections.joined_at.get(&(name.clone(), *id)).copied();
         let first = slaves.map(joined_at).min().flatten().filter(|_| group.former_master.is_some());
         first.map_or(Duration::ZERO, |at| (at + failover::HELD_BACK_FOR).saturating_sub(self.now))
+    }
+
+    /// If no slave has the master's confirmed messages, they leave the set instead of winning.
+    fn time_to_drop_slaves(&self, name: &Name, master: usize) -> Duration {
+        let confirmed = self.groups.replicas[master].state().confirmed_in_own_epoch();
+        let whole =
+            self.groups.members(name).filter(|replica| Some(replica.state().store.log.len()) >= confirmed);
+        if whole.count() > 1 { Duration::ZERO } else { failover::DROPPED_AFTER }
     }
 
     /// Steps until each group that can work has acknowledged another message. `writable.rs` bounds that.

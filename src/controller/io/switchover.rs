@@ -7,6 +7,7 @@ use super::topics;
 use crate::controller::decisions::candidacy::{Objection, Target, may_win, ranked, veto};
 use crate::controller::decisions::election::{self, Update};
 use crate::controller::decisions::observed::Observed;
+use crate::controller::decisions::replacement::{self, may_replace};
 use crate::controller::decisions::winner::{self, NoElection, Occasion};
 use crate::controller::decisions::{fence, recovery};
 use crate::controller::{Brokers, Caller, Controller, Error, RETRY_DELAY};
@@ -24,6 +25,8 @@ use tokio_util::sync::CancellationToken;
 
 /// The winner catches up before the fence, while sends still flow. This outlasts a long garbage collection.
 const CATCH_UP_WAIT: Duration = Duration::from_secs(5);
+/// How long an unheard master gets to reconnect, before it is replaced without a fence.
+const RETURN_WAIT: Duration = Duration::from_secs(5);
 /// Added to each wait, for reading and committing.
 const ALLOWANCE: Duration = Duration::from_secs(5);
 /// The winner may need a poll to learn of its role, and a slave two attempts to connect.
@@ -196,6 +199,15 @@ impl Controller {
         wanted: Option<i64>,
         caller: &Caller<'_>,
     ) -> Result<Inquiry, Error> {
+        // A master that has only lost its connections is still acknowledging, and needs a fence.
+        let may_be_running = |seen: &Observed<'_>, _| {
+            matches!(
+                may_replace(seen, None),
+                Err(replacement::Objection::NoWitness | replacement::Objection::MayReturn)
+            )
+        };
+        self.await_catch_up(broker, RETURN_WAIT, &caller.with_time(RETURN_WAIT + ALLOWANCE), may_be_running)
+            .await?;
         let pick = |seen: &Observed<'_>| {
             let winner = match winner::choose(seen, Occasion::Designated { wanted, target: None }) {
                 // An objection may pass in the meantime.

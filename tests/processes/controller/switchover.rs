@@ -163,3 +163,23 @@ async fn winner_works_although_its_registration_equals_its_last_one_as_a_slave()
     slave.sync(&[1, 2]).await;
     assert!(command.join().unwrap().contains("elected master in epoch 2"));
 }
+
+/// As when a proxy restarts just before the command.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn master_that_has_only_lost_its_connections_is_fenced() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let [master, slave] = broker::group(&[node.address], NAME, LONG_TIMEOUT).await;
+    slave.kill().await;
+    master.kill().await;
+    until_problem(&node, Some("no-in-sync-replica"));
+    slave.resume().await;
+    let returns = async {
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        master.resume().await;
+    };
+    let (command, ()) = tokio::join!(elect(&node, failure_of), returns);
+    propose(&master, &[-2, 1]).await;
+    assert_eq!(command.join().unwrap().0, 1);
+    assert_eq!(state(&node).await.master, Some(1));
+}

@@ -1415,6 +1415,15 @@ components:
         syncStateSetEpoch: {type: integer}
         replicas: {type: array, items: {$ref: "#/components/schemas/Replica"}}
         maintenance: {type: array, items: {$ref: "#/components/schemas/Maintenance"}}
+        hiddenTopics:
+          description: New topics that the master lacks, or has fewer queues of, since an election in the last hour
+          type: array
+          items:
+            type: object
+            required: [topic, command]
+            properties:
+              topic: {type: string}
+              command: {type: string, description: "The `mqadmin` command that creates it again"}
         problem:
           description: Why the group has no master or no failover
           type: [object, "null"]

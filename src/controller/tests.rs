@@ -3,6 +3,7 @@
 mod adoption;
 mod departures;
 mod fences;
+mod hidden_topics;
 mod maintenance;
 mod newcomers;
 mod occasions;

@@ -290,7 +290,7 @@ mod tests {
              copy,unclean election,failover suspended,refused brokers,credentials peer \
              secret,node 7,version of node 7,refused by node 7,directory of node 7,start of node 7,state of \
              7,commits stalled,link to node 7,connection limit,open files,thread limit,disk inodes,clock,\
-             leader changes"
+             leader changes,hidden topics"
         );
         assert_eq!(encoded.map(|key| AlertKey::decode(&key)), keys);
         assert_eq!(AlertKey::decode("moon phase 3"), AlertKey::Unknown("moon phase 3".into()));

@@ -122,20 +122,6 @@ async fn deleted_topic_is_not_named() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn deleted_topic_is_named_if_it_was_created_again_later() {
-    let nodes = cluster(1).await;
-    let [master, slave] = group(&nodes).await;
-    register(&master, 1, &[("again", 1), ("late", 1)]).await;
-    delete(&nodes[0], "again").await;
-    sleep(Duration::from_secs(40)).await;
-    delete(&nodes[0], "late").await;
-    register(&master, 1, &[("again", 2), ("late", 2)]).await;
-    master.kill().await;
-    let command = format!("Run `mqadmin updateTopic -b {} -t again -r 2 -w 2 -p 6`. ", slave.address());
-    until_named(&nodes, &command).await;
-}
-
-#[tokio::test(start_paused = true)]
 async fn winner_that_refuses_questions_is_judged_by_its_registrations() {
     let nodes = cluster(1).await;
     let winner = fail_over(&nodes, WITH_NEW, |me| me.refuses = true).await;

@@ -24,6 +24,7 @@ fn responses_match_the_document() {
     tables(api, &node);
     marks(api, &node);
     controller(api, &node);
+    hidden_topic(api, &node);
     users(api, &node);
     history(api, &node);
     invalid_requests(api, &node);
@@ -121,6 +122,19 @@ fn tables(api: &mut Api, node: &Node) {
     }
     let fleet = api.get(node, "fleet?linearizable=true");
     assert_eq!(fleet["unwritableTopics"]["names"], json!(["payments"]), "{fleet}");
+}
+
+fn hidden_topic(api: &mut Api, node: &Node) {
+    use crate::controller::{LONG_TIMEOUT, broker};
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let _slave = runtime.block_on(async {
+        let [master, slave] = broker::group(&[node.address], "with-new-topic", LONG_TIMEOUT).await;
+        master.update(|me| me.topics = &[("new", 2)]).await;
+        master.done(&master.identity().register_topics(1)).await;
+        master.kill().await;
+        slave
+    });
+    until("the topic is named", || api.get(node, "controller").to_string().contains("-t new -r 2 -w 2 -p 6"));
 }
 
 fn controller(api: &mut Api, node: &Node) {

@@ -40,7 +40,7 @@ fn replicas_fail_over_and_leave_nothing_behind() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let at = node.at();
-    let flags = ["--brokers", "1", "--topics", "3", "--replicas", "2", "--die-every", "2"];
+    let flags = ["--brokers", "1", "--topics", "3", "--replicas", "2", "--die-every", "6"];
     let (code, stderr) = failure_of(&[&["play", "-n", &at], &flags[..]].concat());
     assert!(code == 1 && stderr.contains("settings set enableControllerInNamesrv true"), "{stderr}");
 

@@ -2,7 +2,7 @@
 # Sourced by failover-test.sh: the faults of `mix.sh`. Each returns at once, and schedules its own end.
 
 fault_kinds=(kill_replica kill_replica pause_replica pause_replica kill_node pause_node restart_proxy restart_proxy hang_proxy
-  delay_notices break_replication break_replication switch_over switch_over switch_and_back)
+  delay_notices break_replication break_replication start_switchover start_switchover switch_and_back)
 
 # --- dice of their own, because other functions use $RANDOM
 
@@ -161,7 +161,7 @@ delay_notices() {
   note_fault 'delayed notices' "$victim"
   filter notices "tcp dport ${broker_port[$victim]} @th,320,96 0x7b22636f6465223a31303038 drop"
   # There are none without an election.
-  if [ "$choice" -lt 70 ]; then switch_over; fi
+  if [ "$choice" -lt 70 ]; then start_switchover; fi
 }
 
 # The master's packets are lost at first, so that sends are waiting when the connection is reset.
@@ -186,8 +186,8 @@ await_command() {
   cat "$work/switchover.out" >>"$work/commands"
 }
 
-# switch_over [OPTION...]: in every other case, the next fault waits for its end.
-switch_over() {
+# start_switchover [OPTION...]: in every other case, the next fault waits for its end.
+start_switchover() {
   await_command
   faults+=" switchover${1:+ back},"
   spawn switchover controller elect broker-a "$@"
@@ -198,6 +198,6 @@ switch_and_back() {
   local id
   await_command
   id=$(eventually_print of_replicas 'is_master { print id }')
-  switch_over
-  [ -z "$id" ] || switch_over --id "$id"
+  start_switchover
+  [ -z "$id" ] || start_switchover --id "$id"
 }

@@ -37,6 +37,7 @@ const PAGES: &[Page] = pages![
     "design/serving.md",
     "design/storage.md",
     "embedding.md",
+    "frozen-brokers.md",
     "glossary.md",
     "guarantees.md",
     "http-api.md",

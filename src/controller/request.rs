@@ -3,6 +3,7 @@
 use crate::limits::CONTROLLER_BODY_BYTES_MAX;
 use crate::liveness::Heartbeat;
 use crate::remoting::protocol::{Reply, is_designated_election, remarks};
+use crate::remoting::request_kinds::{Handler, RequestKind};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request as code, result};
 use serde::de::DeserializeOwned;
@@ -61,14 +62,12 @@ pub(crate) struct SyncStateSet {
     pub(crate) epoch: i32,
 }
 
-/// Returns whether a request is for the controller rather than the nameserver. Codes 1009 and 1010 are not,
-/// because both share their settings.
+/// Returns whether a request is for the controller rather than the nameserver.
 pub(crate) fn is_for_controller(command: &RemotingCommand) -> bool {
-    match command.code {
-        code::CONTROLLER_ALTER_SYNC_STATE_SET..=code::CONTROLLER_GET_SYNC_STATE_DATA
-        | code::CLEAN_BROKER_DATA..=code::CONTROLLER_APPLY_BROKER_ID => true,
-        code::BROKER_HEARTBEAT => command.field("brokerId").is_some(),
-        _ => false,
+    match RequestKind::of(command.code).handler {
+        Handler::Controller => true,
+        Handler::ControllerIfReplica => command.field("brokerId").is_some(),
+        Handler::Nameserver => false,
     }
 }
 

@@ -24,6 +24,7 @@ use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use storage::cluster_version::Feature;
 use storage::command::{Name, Origin};
 use storage::deliberate_bug::Bug;
 use storage::route_info::BrokerKey;
@@ -454,7 +455,7 @@ async fn call(node: &Node, to: NodeId, channel: u8, message: &Message, deadline:
 
 /// Asks one member what it has seen. A member of an earlier release is asked again, for less.
 async fn survey_one(node: &Node, to: NodeId, brokers: &[Name]) -> Option<Survey> {
-    let older = if node.table().cluster_version() >= storage::ClusterVersion::SEVENTH {
+    let older = if node.table().cluster_version().has(Feature::LostLogsInSurveys) {
         Message::SurveyWithLostLogs
     } else {
         Message::Survey

@@ -3,6 +3,11 @@
 use raft::{AlertKey, NodeId};
 use std::fmt;
 
+// The codes that come from comparing the nodes' statuses.
+pub(crate) const UNREACHABLE: &str = "unreachable";
+pub(crate) const DRAINED: &str = "drained";
+pub(crate) const NOT_READY: &str = "not-ready";
+pub(crate) const STALE: &str = "stale";
 pub(crate) const STATE_MISMATCH: &str = "state-mismatch";
 pub(crate) const SAME_ADDRESS: &str = "same-address";
 
@@ -16,22 +21,9 @@ pub(crate) struct ClusterKey {
 
 impl ClusterKey {
     pub(crate) fn of_node_alert(key: &AlertKey, reporter: NodeId) -> Self {
-        let node = Some(key.node().unwrap_or(reporter));
+        let node = (!key.is_of_cluster()).then(|| key.node().unwrap_or(reporter));
         let (code, node) = match key {
-            AlertKey::StateLimit
-            | AlertKey::Joint
-            | AlertKey::Unreached
-            | AlertKey::LeaderChanges
-            | AlertKey::EvictionGuard
-            | AlertKey::Adoption
-            | AlertKey::NoMaster
-            | AlertKey::SingleCopy
-            | AlertKey::UncleanElection
-            | AlertKey::FailoverSuspended
-            | AlertKey::RefusedBrokers
-            | AlertKey::HiddenTopics
-            | AlertKey::NoUsers => (key.name().to_owned(), None),
-            AlertKey::StateOf(_) => (STATE_MISMATCH.to_owned(), None),
+            AlertKey::StateOf(_) => (STATE_MISMATCH.to_owned(), node),
             AlertKey::OwnDirectory
             | AlertKey::Fenced
             | AlertKey::DirectoryOf(_)

@@ -4,8 +4,9 @@
 use super::running::RunningNode;
 use futures_util::future::join_all;
 use std::time::Duration;
+use storage::Change;
+use storage::cluster_version::Feature;
 use storage::command::{ClusterEvent, Name};
-use storage::{Change, ClusterVersion};
 use tokio::time::{Instant, timeout};
 
 /// How often the leader compares the members with the history. Changes in between are recorded as one.
@@ -15,7 +16,7 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Records the term and the members whenever this node leads and they differ from the history. Runs until the
 /// task is dropped.
 pub(crate) async fn keep_recorded(running: RunningNode) {
-    let has_history = || running.node.table().cluster_version() >= ClusterVersion::SIXTH;
+    let has_history = || running.node.table().cluster_version().has(Feature::History);
     // Fails only if the node has stopped.
     drop(running.node.applied().wait_for(|_| has_history()).await);
     let mut leadership = running.node.leadership();

@@ -4,4 +4,5 @@
 pub mod broker_requests;
 pub(crate) mod error_code;
 pub mod protocol;
+pub(crate) mod request_kinds;
 pub mod wire;

@@ -3,8 +3,9 @@
 use crate::node::RunningNode;
 use raft::Phase;
 use std::time::Duration;
+use storage::Change;
+use storage::cluster_version::Feature;
 use storage::command::{Name, PublishAddresses};
-use storage::{Change, ClusterVersion};
 use tokio::time::{Instant, sleep};
 
 /// Poll interval while this node cannot publish yet.
@@ -16,7 +17,7 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Publishes the addresses whenever they differ from those in the tables. Runs until the task is dropped.
 pub(super) async fn keep_published(running: RunningNode) {
-    let has_version = || running.node.table().cluster_version() >= ClusterVersion::SECOND;
+    let has_version = || running.node.table().cluster_version().has(Feature::PublishedAddresses);
     // Fails only if the node has stopped.
     drop(running.node.applied().wait_for(|_| has_version()).await);
     loop {

@@ -35,6 +35,13 @@ impl ClusterVersion {
     /// The highest version that this build supports.
     pub const KNOWN: Self = Self::EIGHTH;
 
+    /// Returns whether a cluster of this version has the feature.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has(self, feature: Feature) -> bool {
+        self >= feature.since()
+    }
+
     /// Returns the highest version that all members support, if it is above `self`.
     ///
     /// `known` has one item per member, including learners. An unreachable member is `None` and blocks the
@@ -49,6 +56,72 @@ impl ClusterVersion {
     #[must_use]
     pub fn build_needed(self) -> String {
         format!("run a build of raft-namesrv that knows version {self}, or a later one")
+    }
+}
+
+/// Something that a cluster does, or stores, from a certain version on.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Feature {
+    /// Members publish their client and HTTP addresses.
+    PublishedAddresses,
+    /// A registration carries the digest of its request.
+    BodyDigests,
+    /// Commands are forwarded to the leader in encoded form.
+    EncodedProposals,
+    /// The controller's groups, events and two settings, and surveys between nodes.
+    Controller,
+    /// Drains, address views and the other operations of an operator.
+    Overrides,
+    /// The history's sections, and cluster events.
+    History,
+    /// The topics that a registration's difference lists as absent are always removed.
+    UnlistedTopics,
+    /// A single topic, or a registration under an unknown name, conflicts with later changes.
+    DelayConflicts,
+    /// Notes on controlled groups, and directives of operators.
+    GroupNotes,
+    /// A switchover fences the old master.
+    Fences,
+    /// A survey says which replicas have lost their log.
+    LostLogsInSurveys,
+    /// Snapshots store each value of queue data once, and topics refer to it.
+    CompactTopics,
+    /// Suspensions, and findings in liveness reports.
+    Suspensions,
+    /// The query for brokers that are connected to a single node.
+    SoleSessions,
+    /// Stale clusters and static mappings are removed, also when this version is reached.
+    StaleEntries,
+    /// When each master took its role, and the operators' permission commands since then. Reaching this
+    /// version copies those commands from the history.
+    Tenures,
+    /// The winner's offset at each group's last election. Reaching this version copies it from the history.
+    ElectionOffsets,
+    /// A topic's deletion is remembered after the topic is created again.
+    RecreatedTopics,
+}
+
+impl Feature {
+    fn since(self) -> ClusterVersion {
+        match self {
+            Self::PublishedAddresses => ClusterVersion::SECOND,
+            Self::BodyDigests | Self::EncodedProposals => ClusterVersion::FOURTH,
+            Self::Controller => ClusterVersion::FIFTH,
+            Self::Overrides | Self::History => ClusterVersion::SIXTH,
+            Self::UnlistedTopics
+            | Self::DelayConflicts
+            | Self::GroupNotes
+            | Self::Fences
+            | Self::LostLogsInSurveys
+            | Self::CompactTopics => ClusterVersion::SEVENTH,
+            Self::Suspensions
+            | Self::SoleSessions
+            | Self::StaleEntries
+            | Self::Tenures
+            | Self::ElectionOffsets
+            | Self::RecreatedTopics => ClusterVersion::EIGHTH,
+        }
     }
 }
 

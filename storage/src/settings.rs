@@ -1,6 +1,7 @@
 //! Replicated settings, which are identical on all nodes and change only through the log.
 
 use crate::ClusterVersion;
+use crate::cluster_version::Feature;
 use crate::command::Name;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -27,7 +28,8 @@ pub struct Settings {
     /// `deleteTopicWithBrokerRegistration`: a registration removes the topics that it does not list.
     pub delete_topic_with_broker_registration: bool,
     /// The values of all other properties: those without effect here, and those that took effect
-    /// after this struct became a stored format. Default values are not stored.
+    /// after this struct became a stored format. Despite its name, it thus switches on the controller, unclean
+    /// elections and `clusterTest`. Default values are not stored.
     pub without_effect: BTreeMap<Name, Name>,
 }
 
@@ -305,7 +307,7 @@ impl Settings {
     ) -> (Self, Vec<(Name, Name, Name)>) {
         let mut properties = properties.to_vec();
         properties
-            .retain(|(name, _)| version >= ClusterVersion::FIFTH || !CONTROLLER_SETTINGS.contains(&&**name));
+            .retain(|(name, _)| version.has(Feature::Controller) || !CONTROLLER_SETTINGS.contains(&&**name));
         self.updated(&properties)
     }
 

@@ -137,58 +137,95 @@ pub enum AlertKey {
 
 const CREDENTIALS: &str = "credentials";
 
+/// What an alert is about.
+#[derive(PartialEq)]
+enum Scope {
+    /// The node that the key names, or else the one that raises it.
+    Node,
+    Cluster,
+}
+
+/// Derives all that lists the kinds from one row each. A variant without a row does not compile.
+macro_rules! kinds {
+    (|$id:ident, $credentials:ident| $($kind:ident $(($value:expr))? $({ $field:ident: $node:expr })? => $name:expr, $scope:ident;)*) => {
+        impl AlertKey {
+            /// The kind of alert, without the node or the credentials that it is about.
+            #[must_use]
+            pub fn name(&self) -> &str {
+                match self {
+                    $(Self::$kind { .. } => $name,)*
+                    Self::Unknown(key) => key,
+                }
+            }
+
+            /// Whether the cause is the same, whichever node raises the alert.
+            #[doc(hidden)]
+            #[must_use]
+            pub fn is_of_cluster(&self) -> bool {
+                match self {
+                    $(Self::$kind { .. } => Scope::$scope == Scope::Cluster,)*
+                    Self::Unknown(_) => false,
+                }
+            }
+
+            /// Returns one key of each kind.
+            #[doc(hidden)]
+            #[must_use]
+            pub fn all($id: NodeId, $credentials: &str) -> Vec<Self> {
+                vec![$(Self::$kind $(($value))? $({ $field: $node })?),*]
+            }
+        }
+    };
+}
+
+kinds! {
+    |id, credentials|
+    NoLeader => Alert::NO_LEADER, Node;
+    Unreached => Alert::UNREACHED, Cluster;
+    SlowDisks => "slow disks", Node;
+    StateLimit => Alert::STATE_LIMIT, Cluster;
+    Joint => Alert::JOINT, Cluster;
+    Bootstrap => "bootstrap", Node;
+    ClusterId => "cluster id", Node;
+    ClusterVersion => "cluster version", Node;
+    InitialCommands => "initial commands", Node;
+    OwnAddress => "own address", Node;
+    Disk => "disk", Node;
+    DiskSpace => "disk space", Node;
+    Snapshot => "snapshot", Node;
+    TruncatedTail => "truncated tail", Node;
+    OwnDirectory => Alert::OWN_DIRECTORY, Node;
+    Fenced => Alert::OUTDATED, Node;
+    EvictionGuard => "eviction guard", Cluster;
+    Adoption => "adoption", Cluster;
+    NoUsers => "no users", Cluster;
+    NoMaster => "no master", Cluster;
+    SingleCopy => "single copy", Cluster;
+    UncleanElection => "unclean election", Cluster;
+    FailoverSuspended => "failover suspended", Cluster;
+    RefusedBrokers => "refused brokers", Cluster;
+    Credentials(credentials.to_owned()) => CREDENTIALS, Node;
+    Peer(id) => "node", Node;
+    VersionOf(id) => "version of node", Node;
+    RefusedBy(id) => "refused by node", Node;
+    DirectoryOf(id) => Alert::DIRECTORY_OF, Node;
+    IncarnationOf(id) => Alert::START_OF, Node;
+    StateOf(id) => Alert::STATE_OF, Cluster;
+    CommitsStalled => "commits stalled", Node;
+    LinkTo { node: id } => "link to node", Node;
+    ConnectionLimit => "connection limit", Node;
+    OpenFiles => "open files", Node;
+    ThreadLimit => "thread limit", Node;
+    DiskInodes => "disk inodes", Node;
+    Clock => "clock", Node;
+    LeaderChanges => "leader changes", Cluster;
+    HiddenTopics => "hidden topics", Cluster;
+}
+
 impl AlertKey {
     /// The keys that are raised for a process that was rejected as member `id`.
     pub(crate) fn identity_of(id: NodeId) -> [Self; 2] {
         [Self::DirectoryOf(id), Self::IncarnationOf(id)]
-    }
-
-    /// The kind of alert, without the node or the credentials that it is about.
-    #[must_use]
-    pub fn name(&self) -> &str {
-        match self {
-            Self::NoLeader => Alert::NO_LEADER,
-            Self::Unreached => Alert::UNREACHED,
-            Self::CommitsStalled => "commits stalled",
-            Self::SlowDisks => "slow disks",
-            Self::StateLimit => Alert::STATE_LIMIT,
-            Self::Joint => Alert::JOINT,
-            Self::Bootstrap => "bootstrap",
-            Self::ClusterId => "cluster id",
-            Self::ClusterVersion => "cluster version",
-            Self::InitialCommands => "initial commands",
-            Self::OwnAddress => "own address",
-            Self::Disk => "disk",
-            Self::DiskSpace => "disk space",
-            Self::Snapshot => "snapshot",
-            Self::TruncatedTail => "truncated tail",
-            Self::OwnDirectory => Alert::OWN_DIRECTORY,
-            Self::Fenced => Alert::OUTDATED,
-            Self::EvictionGuard => "eviction guard",
-            Self::Adoption => "adoption",
-            Self::NoUsers => "no users",
-            Self::NoMaster => "no master",
-            Self::SingleCopy => "single copy",
-            Self::UncleanElection => "unclean election",
-            Self::FailoverSuspended => "failover suspended",
-            Self::RefusedBrokers => "refused brokers",
-            Self::Credentials(_) => CREDENTIALS,
-            Self::Peer(_) => "node",
-            Self::VersionOf(_) => "version of node",
-            Self::RefusedBy(_) => "refused by node",
-            Self::DirectoryOf(_) => Alert::DIRECTORY_OF,
-            Self::IncarnationOf(_) => Alert::START_OF,
-            Self::StateOf(_) => Alert::STATE_OF,
-            Self::LinkTo { .. } => "link to node",
-            Self::ConnectionLimit => "connection limit",
-            Self::OpenFiles => "open files",
-            Self::ThreadLimit => "thread limit",
-            Self::DiskInodes => "disk inodes",
-            Self::Clock => "clock",
-            Self::LeaderChanges => "leader changes",
-            Self::HiddenTopics => "hidden topics",
-            Self::Unknown(key) => key,
-        }
     }
 
     /// The node that the key refers to.
@@ -214,54 +251,6 @@ impl AlertKey {
         let mut candidates = Self::all(argument.parse().unwrap_or_default(), credentials).into_iter();
         candidates.find(|key| key.to_string() == encoded).unwrap_or_else(|| Self::Unknown(encoded.to_owned()))
     }
-
-    /// Returns one key of each kind.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn all(id: NodeId, credentials: &str) -> [Self; 40] {
-        [
-            Self::NoLeader,
-            Self::Unreached,
-            Self::SlowDisks,
-            Self::StateLimit,
-            Self::Joint,
-            Self::Bootstrap,
-            Self::ClusterId,
-            Self::ClusterVersion,
-            Self::InitialCommands,
-            Self::OwnAddress,
-            Self::Disk,
-            Self::DiskSpace,
-            Self::Snapshot,
-            Self::TruncatedTail,
-            Self::OwnDirectory,
-            Self::Fenced,
-            Self::EvictionGuard,
-            Self::Adoption,
-            Self::NoUsers,
-            Self::NoMaster,
-            Self::SingleCopy,
-            Self::UncleanElection,
-            Self::FailoverSuspended,
-            Self::RefusedBrokers,
-            Self::Credentials(credentials.to_owned()),
-            Self::Peer(id),
-            Self::VersionOf(id),
-            Self::RefusedBy(id),
-            Self::DirectoryOf(id),
-            Self::IncarnationOf(id),
-            Self::StateOf(id),
-            Self::CommitsStalled,
-            Self::LinkTo { node: id },
-            Self::ConnectionLimit,
-            Self::OpenFiles,
-            Self::ThreadLimit,
-            Self::DiskInodes,
-            Self::Clock,
-            Self::LeaderChanges,
-            Self::HiddenTopics,
-        ]
-    }
 }
 
 impl fmt::Display for AlertKey {
@@ -281,7 +270,7 @@ mod tests {
     #[test]
     fn encoding_is_stable_and_round_trips() {
         let keys = AlertKey::all(7, "peer secret");
-        let encoded = keys.each_ref().map(AlertKey::to_string);
+        let encoded: Vec<_> = keys.iter().map(AlertKey::to_string).collect();
         assert_eq!(
             encoded.join(","),
             "no leader,unreached,slow disks,state limit,joint configuration,bootstrap,cluster id,cluster \
@@ -292,7 +281,7 @@ mod tests {
              7,commits stalled,link to node 7,connection limit,open files,thread limit,disk inodes,clock,\
              leader changes,hidden topics"
         );
-        assert_eq!(encoded.map(|key| AlertKey::decode(&key)), keys);
+        assert_eq!(encoded.iter().map(|key| AlertKey::decode(key)).collect::<Vec<_>>(), keys);
         assert_eq!(AlertKey::decode("moon phase 3"), AlertKey::Unknown("moon phase 3".into()));
     }
 }

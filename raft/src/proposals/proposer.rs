@@ -15,11 +15,12 @@ use crate::peer::message::{Reply, Request};
 use crate::util::SlowLog;
 use std::sync::Arc;
 use std::time::Duration;
+use storage::Command;
+use storage::cluster_version::Feature;
 use storage::command::Origin;
 use storage::deliberate_bug::Bug;
 use storage::runtime::Runtime;
 use storage::{Change, Outcome, Position};
-use storage::{ClusterVersion, Command};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 use tracing::Span;
@@ -161,7 +162,7 @@ impl Proposer {
 
     /// Builds the forwarding request in a format that every member supports.
     fn forwarded(&self, EncodedCommand { command, change }: &EncodedCommand, time_left_ms: u64) -> Request {
-        if self.applied.table().cluster_version() < ClusterVersion::FOURTH {
+        if !self.applied.table().cluster_version().has(Feature::EncodedProposals) {
             return Request::Propose { command: Box::new(command.clone()), time_left_ms };
         }
         Request::ProposeEncoded { origin: command.origin.clone(), change: change.clone(), time_left_ms }

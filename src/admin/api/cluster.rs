@@ -4,7 +4,9 @@
 use super::alerts::AlertView;
 use super::links;
 use crate::node::acknowledgments::cluster_key;
-use crate::node::alert_key::{ClusterKey, SAME_ADDRESS, STATE_MISMATCH};
+use crate::node::alert_key::{
+    ClusterKey, DRAINED, NOT_READY, SAME_ADDRESS, STALE, STATE_MISMATCH, UNREACHABLE,
+};
 use crate::node::status::MemberView;
 use crate::node::status::StatusView;
 use raft::AlertKey;
@@ -205,23 +207,20 @@ fn health_alert(node: &NodeView, has_leader: bool) -> Option<AlertView> {
     let (key, text) = match &node.status {
         None => {
             let why = node.error.as_deref().unwrap_or("its address is unknown");
-            (
-                "unreachable",
-                format!("node {id} is unreachable ({why}). Start it, or replace it if it is lost"),
-            )
+            (UNREACHABLE, format!("node {id} is unreachable ({why}). Start it, or replace it if it is lost"))
         }
         Some(status) if !status.ready && status.drained => {
             let http = status.http_address.as_deref().unwrap_or("HOST:PORT");
             (
-                "drained",
+                DRAINED,
                 format!("node {id} is drained or stopping. To undo: raft-namesrv drain --undo --http {http}"),
             )
         }
         Some(status) if !status.ready => {
-            ("not-ready", format!("node {id} is not ready: {}", status.not_ready_because))
+            (NOT_READY, format!("node {id} is not ready: {}", status.not_ready_because))
         }
         Some(status) if status.stale && has_leader => (
-            "stale",
+            STALE,
             format!(
                 "node {id} has lost contact with the leader, so its responses may be stale: check the network"
             ),

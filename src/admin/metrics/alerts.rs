@@ -3,7 +3,7 @@
 use super::out::MetricWriter;
 use crate::node::RunningNode;
 use crate::node::acknowledgments::Acknowledgments;
-use crate::node::alert_key::{ClusterKey, SAME_ADDRESS};
+use crate::node::alert_key::{ClusterKey, DRAINED, NOT_READY, SAME_ADDRESS, STALE, UNREACHABLE};
 use raft::{AlertKey, NodeId, Status};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -57,9 +57,7 @@ fn count(
 ) -> BTreeMap<String, u64> {
     // `status` shows one alert for a node that is down or cut off, so acknowledging that one covers its consequences.
     let is_excused = |node: &NodeId| {
-        ["unreachable", "stale", "not-ready", "drained"]
-            .iter()
-            .any(|code| is_acknowledged(&format!("{code}-{node}")))
+        [UNREACHABLE, STALE, NOT_READY, DRAINED].iter().any(|code| is_acknowledged(&format!("{code}-{node}")))
     };
     let is_covered = |key: &AlertKey| match key {
         AlertKey::LinkTo { node, .. } => is_excused(node) || is_excused(&this_node),

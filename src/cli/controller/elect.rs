@@ -7,6 +7,7 @@ use hyper::Method;
 use serde_json::json;
 use std::time::Duration;
 use storage::ClusterVersion;
+use storage::cluster_version::Feature;
 
 /// More than all of a node's waits for the brokers.
 const BROKERS_WAIT: Duration = Duration::from_secs(420);
@@ -32,7 +33,7 @@ pub(super) struct Args {
 pub(super) async fn run(Args { name, id, force, dry_run, target }: Args) -> Result<(), Failure> {
     // Do not retry on another node: that could switch over twice.
     let member = http::any_member(&target).await?;
-    let can_fence = member.status.cluster_version >= ClusterVersion::SEVENTH.0;
+    let can_fence = ClusterVersion(member.status.cluster_version).has(Feature::Fences);
     if !can_fence {
         if dry_run {
             return Err(Failure::refused(

@@ -12,6 +12,7 @@ pub mod route;
 pub mod settings;
 pub mod topic;
 
+pub use crate::remoting::request_kinds::CODES;
 pub use replies::ReplyShape;
 pub(crate) use reply_bytes::route_bytes;
 pub use reply_bytes::{reads_whole_table, reply_bytes_max};
@@ -20,57 +21,19 @@ pub use settings::{JAVA_PATHS, NodeSettings};
 use crate::namesrv::route_cache::RouteCache;
 use crate::remoting::protocol::registration::RegistrationHeader;
 use crate::remoting::protocol::{Reply, Request, body, remarks};
-use crate::remoting::wire::codes::{request as code, result};
+use crate::remoting::request_kinds::RequestKind;
+use crate::remoting::wire::codes::result;
 use route::SYNC_MEMBERS_PREFIX;
 use std::time::Duration;
 use storage::RouteInfo;
 use storage::command::Change;
 use storage::overrides::AddressView;
 
-/// All request codes that a node implements. Those from 1001 to 1013 need the controller to be switched on.
-pub const CODES: &[i32] = &[
-    code::PUT_KV_CONFIG,
-    code::GET_KV_CONFIG,
-    code::DELETE_KV_CONFIG,
-    code::REGISTER_BROKER,
-    code::UNREGISTER_BROKER,
-    code::GET_ROUTEINFO_BY_TOPIC,
-    code::GET_BROKER_CLUSTER_INFO,
-    code::WIPE_WRITE_PERM_OF_BROKER,
-    code::GET_ALL_TOPIC_LIST_FROM_NAMESERVER,
-    code::DELETE_TOPIC_IN_NAMESRV,
-    code::REGISTER_TOPIC_IN_NAMESRV,
-    code::GET_KVLIST_BY_NAMESPACE,
-    code::GET_TOPICS_BY_CLUSTER,
-    code::GET_SYSTEM_TOPIC_LIST_FROM_NS,
-    code::GET_UNIT_TOPIC_LIST,
-    code::GET_HAS_UNIT_SUB_TOPIC_LIST,
-    code::GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST,
-    code::UPDATE_NAMESRV_CONFIG,
-    code::GET_NAMESRV_CONFIG,
-    code::QUERY_DATA_VERSION,
-    code::ADD_WRITE_PERM_OF_BROKER,
-    code::GET_BROKER_MEMBER_GROUP,
-    code::BROKER_HEARTBEAT,
-    code::CONTROLLER_ALTER_SYNC_STATE_SET,
-    code::CONTROLLER_ELECT_MASTER,
-    code::CONTROLLER_REGISTER_BROKER,
-    code::CONTROLLER_GET_REPLICA_INFO,
-    code::CONTROLLER_GET_METADATA_INFO,
-    code::CONTROLLER_GET_SYNC_STATE_DATA,
-    code::UPDATE_CONTROLLER_CONFIG,
-    code::GET_CONTROLLER_CONFIG,
-    code::CLEAN_BROKER_DATA,
-    code::CONTROLLER_GET_NEXT_BROKER_ID,
-    code::CONTROLLER_APPLY_BROKER_ID,
-    code::OPERATE,
-];
-
 /// Returns whether only brokers send this request. After the first such request, the server monitors the
 /// connection for a dead peer.
 #[must_use]
 pub fn is_from_broker(request_code: i32) -> bool {
-    matches!(request_code, code::REGISTER_BROKER | code::BROKER_HEARTBEAT | code::QUERY_DATA_VERSION)
+    RequestKind::of(request_code).is_heartbeat
 }
 
 /// How a request is executed.

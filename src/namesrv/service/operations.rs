@@ -13,7 +13,8 @@ use raft::Node;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use storage::{Change, ClusterVersion, RouteInfo};
+use storage::cluster_version::Feature;
+use storage::{Change, RouteInfo};
 use tokio::time::{Instant, timeout};
 
 /// A new cluster serves a moment before it raises its version. A command that arrives then must not be told to
@@ -72,7 +73,7 @@ async fn plan(
     liveness: &Liveness,
     deadline: Instant,
 ) -> Result<(Option<Change>, Report), Reply> {
-    let has_version = || node.table().cluster_version() >= ClusterVersion::SIXTH;
+    let has_version = || node.table().cluster_version().has(Feature::Overrides);
     let _ = timeout(VERSION_WAIT, node.applied().wait_for(|_| has_version())).await;
     node.read_barrier(deadline).await.map_err(|error| replies::of_read_error(&error))?;
     // Read before the observations, so that a broker that registers in between is not removed.

@@ -4,9 +4,10 @@ use super::sender::Sender;
 use super::{late, revision_of};
 use raft::{Node, NodeId, Proposed, RequestError, WarnLimit};
 use std::sync::Arc;
+use storage::cluster_version::Feature;
 use storage::command::{Change, Origin, RemoveBrokers};
 use storage::runtime::Runtime;
-use storage::{ClusterVersion, Command, Outcome, Position, RouteInfo};
+use storage::{Command, Outcome, Position, RouteInfo};
 use tokio::time::Instant;
 
 /// Proposes changes on behalf of this node.
@@ -102,7 +103,7 @@ fn check(sender: &Sender, change: &mut Change, table: &RouteInfo) -> Result<Opti
     }
     match change {
         Change::RegisterTopic(topic) if late::is_late_topic(sender, table, topic) => Err(refuse_late(sender)),
-        Change::RegisterTopic(topic) if table.cluster_version() >= ClusterVersion::SEVENTH => {
+        Change::RegisterTopic(topic) if table.cluster_version().has(Feature::DelayConflicts) => {
             *change = Change::RegisterTopicAt(topic.clone(), table.topic_basis(topic));
             Ok(None)
         }

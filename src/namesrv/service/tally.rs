@@ -9,8 +9,9 @@
 
 use crate::remoting::protocol::registration::{PartialRegistration, name_digest};
 use std::sync::Arc;
+use storage::RouteInfo;
+use storage::cluster_version::Feature;
 use storage::command::{Name, QueueConfig};
-use storage::{ClusterVersion, RouteInfo};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use twox_hash::XxHash3_64;
 
@@ -84,7 +85,7 @@ impl Tally {
         let (broker, cluster) = (&body.registration.broker, &body.registration.cluster);
         // A round lists the cluster's topic too. Without it, these may have been batch updates.
         let is_partial = table.queue(cluster, broker).is_some() && !is_among(&self.names, cluster);
-        if is_partial || table.cluster_version() < ClusterVersion::SEVENTH {
+        if is_partial || !table.cluster_version().has(Feature::UnlistedTopics) {
             return Count::default();
         }
         let is_kept = |topic: &Name| {

@@ -17,8 +17,8 @@ pub use networks::Networks;
 pub(crate) use writers::KnownWriters;
 
 use crate::remoting::protocol::is_designated_election;
+use crate::remoting::request_kinds::{Effect, RequestKind};
 use crate::remoting::wire::RemotingCommand;
-use crate::remoting::wire::codes::request as code;
 use hyper::Method;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
@@ -124,7 +124,7 @@ impl AccessRules {
         table: &'t RouteInfo,
     ) -> Checked<'t> {
         let code = command.code;
-        let needed = if is_designated_election(command) { Role::Admin } else { role_for(code) };
+        let needed = if is_designated_election(command) { Role::Admin } else { RequestKind::of(code).role };
         if writes(code) && !self.write_networks.is_empty() && !self.write_networks.contains(peer) {
             let denial = Denial::NotInWriteNetworks { peer, code };
             return Checked { user: None, objection: Some((Verdict::Refused, denial)) };
@@ -152,63 +152,14 @@ fn authenticate<'t>(command: &RemotingCommand, table: &'t RouteInfo) -> Result<(
     Ok((name, user.role))
 }
 
-/// The minimum role for a request code. Unlisted codes need the highest role.
-fn role_for(request_code: i32) -> Role {
-    match request_code {
-        code::GET_ROUTEINFO_BY_TOPIC
-        | code::GET_BROKER_CLUSTER_INFO
-        | code::GET_BROKER_MEMBER_GROUP
-        | code::GET_KV_CONFIG
-        | code::GET_KVLIST_BY_NAMESPACE
-        | code::GET_ALL_TOPIC_LIST_FROM_NAMESERVER
-        | code::GET_TOPICS_BY_CLUSTER
-        | code::GET_SYSTEM_TOPIC_LIST_FROM_NS
-        | code::GET_UNIT_TOPIC_LIST
-        | code::GET_HAS_UNIT_SUB_TOPIC_LIST
-        | code::GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST
-        | code::CONTROLLER_GET_METADATA_INFO
-        | code::CONTROLLER_GET_SYNC_STATE_DATA => Role::Client,
-        code::REGISTER_BROKER
-        | code::UNREGISTER_BROKER
-        | code::QUERY_DATA_VERSION
-        | code::BROKER_HEARTBEAT
-        | code::REGISTER_TOPIC_IN_NAMESRV
-        | code::CONTROLLER_ALTER_SYNC_STATE_SET
-        | code::CONTROLLER_ELECT_MASTER
-        | code::CONTROLLER_REGISTER_BROKER
-        | code::CONTROLLER_GET_REPLICA_INFO
-        | code::CONTROLLER_GET_NEXT_BROKER_ID
-        | code::CONTROLLER_APPLY_BROKER_ID => Role::Broker,
-        _ => Role::Admin,
-    }
-}
-
 /// A heartbeat counts as writing: it keeps a broker in the routes.
 pub(crate) fn writes(request_code: i32) -> bool {
-    role_for(request_code) == Role::Broker || is_change(request_code)
+    RequestKind::of(request_code).role == Role::Broker || is_change(request_code)
 }
 
 /// Whether a request with this code may change the tables.
 pub(crate) fn is_change(request_code: i32) -> bool {
-    matches!(
-        request_code,
-        code::PUT_KV_CONFIG
-            | code::DELETE_KV_CONFIG
-            | code::REGISTER_BROKER
-            | code::UNREGISTER_BROKER
-            | code::WIPE_WRITE_PERM_OF_BROKER
-            | code::ADD_WRITE_PERM_OF_BROKER
-            | code::DELETE_TOPIC_IN_NAMESRV
-            | code::REGISTER_TOPIC_IN_NAMESRV
-            | code::UPDATE_NAMESRV_CONFIG
-            | code::CONTROLLER_ALTER_SYNC_STATE_SET
-            | code::CONTROLLER_ELECT_MASTER
-            | code::CONTROLLER_REGISTER_BROKER
-            | code::CONTROLLER_APPLY_BROKER_ID
-            | code::UPDATE_CONTROLLER_CONFIG
-            | code::CLEAN_BROKER_DATA
-            | code::OPERATE
-    )
+    RequestKind::of(request_code).effect != Effect::Read
 }
 
 /// Whether an HTTP request needs a token. `path` may include a query.

@@ -6,6 +6,7 @@ use crate::namesrv::handlers::is_from_broker;
 use crate::namesrv::service::{Progress, Session, Source};
 use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
 use crate::remoting::protocol::{ReadOptions, Reply, asks_only_for_addresses};
+use crate::remoting::request_kinds::{Effect, RequestKind};
 use crate::remoting::wire::codes::{request, result};
 use crate::remoting::wire::{RemotingCommand, WireError};
 use crate::security::access::{AclMode, AuditedRequest, Checked, Denial, Verdict, writes};
@@ -181,7 +182,9 @@ impl<S: ClientStream> Connection<S> {
             progress => match self.context.admission.request(&self.permit, bytes) {
                 Some(permit) => {
                     // The worker may judge the request before this task reads again.
-                    if may_be_late(code) && self.stream.socket.is_closed_by_peer() {
+                    if RequestKind::of(code).effect == Effect::ChangeUnlessLate
+                        && self.stream.socket.is_closed_by_peer()
+                    {
                         session.record_close_by_peer();
                     }
                     let context = RequestContext {
@@ -261,11 +264,6 @@ impl<S: ClientStream> Connection<S> {
         // The permits bound the channel. The worker lives as long as this sender.
         let _ = tasks.send(task);
     }
-}
-
-/// Whether a request is refused if its sender has gone.
-fn may_be_late(code: i32) -> bool {
-    matches!(code, request::REGISTER_BROKER | request::UNREGISTER_BROKER | request::REGISTER_TOPIC_IN_NAMESRV)
 }
 
 /// `None` for a oneway request.

@@ -1,12 +1,13 @@
 //! Applies the controller's decisions, and makes the routes follow them.
 
+use crate::cluster_version::Feature;
 use crate::command::{Basis, Change, MASTER_ID, Name, Registration};
 use crate::controller::{ControlledGroup, GroupChange, GroupNotes, GroupPhase, UpdateGroup};
 use crate::deliberate_bug::Bug;
 use crate::outcome::{Event, Outcome, RemovedBy};
 use crate::route_info::tables::size::controlled_bytes;
 use crate::route_info::{BrokerKey, BrokerLiveInfo, RouteInfo};
-use crate::{At, ClusterVersion, Position};
+use crate::{At, Position};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -18,14 +19,14 @@ impl RouteInfo {
     #[doc(hidden)]
     #[must_use]
     pub fn is_controller(&self) -> bool {
-        self.cluster_version >= ClusterVersion::FIFTH && self.settings.enables_controller()
+        self.cluster_version.has(Feature::Controller) && self.settings.enables_controller()
     }
 
     /// Returns whether this cluster stores [`GroupNotes`].
     #[doc(hidden)]
     #[must_use]
     pub fn keeps_group_notes(&self) -> bool {
-        self.cluster_version >= ClusterVersion::SEVENTH
+        self.cluster_version.has(Feature::GroupNotes)
     }
 
     /// Returns the command for an update. It has the group's notes if this cluster stores them.
@@ -38,13 +39,6 @@ impl RouteInfo {
         } else {
             Change::UpdateGroup(Box::new(update))
         }
-    }
-
-    pub(in crate::route_info) fn group_notes(&self) -> impl Iterator<Item = (&Name, &GroupNotes)> {
-        self.controlled
-            .iter()
-            .map(|(name, group)| (name, &group.notes))
-            .filter(|(_, notes)| !notes.is_empty())
     }
 
     /// Returns the controller's state for a broker name. It is absent if there is no such group.
@@ -65,7 +59,7 @@ impl RouteInfo {
     #[doc(hidden)]
     #[must_use]
     pub fn election_offset(&self, broker: &str) -> Option<i64> {
-        if self.cluster_version < ClusterVersion::EIGHTH {
+        if !self.cluster_version.has(Feature::ElectionOffsets) {
             return self
                 .recall_election_offsets()
                 .rfind(|(name, _)| *name == broker)
@@ -137,7 +131,7 @@ impl RouteInfo {
             self.election_offsets.remove(broker);
             self.forget_oldest_cleaned_group();
         } else if let GroupChange::MasterElected(election) = change
-            && self.cluster_version >= ClusterVersion::EIGHTH
+            && self.cluster_version.has(Feature::ElectionOffsets)
         {
             self.election_offsets.insert(broker.clone(), election.winning_offset());
         }

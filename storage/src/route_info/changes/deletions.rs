@@ -1,9 +1,10 @@
 //! The topics that operators have deleted most recently, in order to tell a resurrected topic from a new one.
 
+use crate::Position;
+use crate::cluster_version::Feature;
 use crate::command::Name;
 use crate::route_info::RouteInfo;
 use crate::route_info::tables::facts::Deletion;
-use crate::{ClusterVersion, Position};
 
 /// Maximum number of deleted topics on record.
 pub(in crate::route_info) const DELETED_TOPICS_MAX: usize = 10_000;
@@ -40,7 +41,7 @@ impl RouteInfo {
 
     /// Notes that a topic is being created on purpose, so later registrations do not count as resurrecting it.
     pub(super) fn remember_recreated(&mut self, topic: &Name) {
-        if self.cluster_version < ClusterVersion::EIGHTH {
+        if !self.cluster_version.has(Feature::RecreatedTopics) {
             self.deleted.remove(topic);
         } else if let Some(deletion) = self.deleted.get_mut(topic) {
             deletion.is_recreated = true;

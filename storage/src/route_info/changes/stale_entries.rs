@@ -1,15 +1,16 @@
 //! Removes the entries that Java keeps until it restarts. Our tables outlive restarts, so since cluster version 8
 //! they follow the brokers instead.
 
+use crate::Position;
+use crate::cluster_version::Feature;
 use crate::command::Name;
 use crate::outcome::Event;
 use crate::route_info::RouteInfo;
 use crate::route_info::tables::size::static_info_bytes;
-use crate::{ClusterVersion, Position};
 
 impl RouteInfo {
     pub(in crate::route_info) fn clears_stale_entries(&self) -> bool {
-        self.cluster_version >= ClusterVersion::EIGHTH
+        self.cluster_version.has(Feature::StaleEntries)
     }
 
     /// Takes a broker name out of the clusters in which it has no broker left.

@@ -1,9 +1,10 @@
 //! What has happened to a broker name since its master took that role. Since cluster version 8.
 
+use crate::Position;
+use crate::cluster_version::Feature;
 use crate::command::Name;
 use crate::route_info::RouteInfo;
 use crate::route_info::tables::facts::{PermissionOverride, Tenure};
-use crate::{ClusterVersion, Position};
 
 impl RouteInfo {
     /// Returns the revision at which the last master of a broker name took that role, or 0 if that is not on record.
@@ -17,7 +18,7 @@ impl RouteInfo {
     #[doc(hidden)]
     #[must_use]
     pub fn permission_override(&self, broker: &Name) -> PermissionOverride {
-        if self.cluster_version < ClusterVersion::EIGHTH {
+        if !self.cluster_version.has(Feature::Tenures) {
             return self.recall_overrides().get(broker).copied().unwrap_or_default();
         }
         self.tenures.get(broker).map(|tenure| tenure.permission).unwrap_or_default()
@@ -25,7 +26,7 @@ impl RouteInfo {
 
     /// Notes a new master. One that the controller has promoted brings no topics, so their permissions stay.
     pub(super) fn begin_tenure(&mut self, at: Position, broker: &Name, brings_topics: bool) {
-        if self.cluster_version >= ClusterVersion::EIGHTH {
+        if self.cluster_version.has(Feature::Tenures) {
             let permission =
                 if brings_topics { PermissionOverride::Untouched } else { self.permission_override(broker) };
             self.tenures.insert(self.shared_name(broker), Tenure { since: at, permission });

@@ -9,9 +9,10 @@ pub(super) mod recall;
 
 use super::history::feed::{is_arrival, is_topic_event};
 use super::{AuditRecord, RouteInfo, Section};
+use crate::Position;
+use crate::cluster_version::Feature;
 use crate::command::{Change, Command, Registration};
 use crate::outcome::{Event, RegistrationSummary};
-use crate::{ClusterVersion, Position};
 
 /// A broker's registration or removal that changes more topics than this gets no record per topic.
 const LISTED_TOPICS_MAX: usize = 10;
@@ -72,7 +73,7 @@ impl RouteInfo {
     }
 
     fn has_history(&self) -> bool {
-        self.cluster_version >= ClusterVersion::SIXTH
+        self.cluster_version.has(Feature::History)
     }
 
     /// Starts the history with the feed's records, when the cluster reaches version 6.

@@ -12,6 +12,7 @@ use crate::directives::Directive;
 use crate::format::{self, FormatError};
 use crate::overrides::AddressView;
 use crate::route_info::tables::facts::{Deletion, Tenure};
+use crate::route_info::tables::group_notes;
 use crate::route_info::topics::queue_data::QueueData;
 use crate::route_info::{
     AuditRecord, BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, Given, RouteInfo, StateHash, Topic,
@@ -190,17 +191,8 @@ impl RouteInfo {
     }
 
     fn records(&self, hash: StateHash) -> impl Iterator<Item = Encoded> + Send {
-        let head = Record::Head(Head {
-            revision: self.revision,
-            brokers_version: self.brokers_version,
-            settings_version: self.settings_version,
-            settings: (*self.settings).clone(),
-        });
-        let version = Some(self.cluster_version).filter(|version| *version > ClusterVersion::FIRST);
-        let first = std::iter::once(head).chain(version.map(Record::ClusterVersion));
-        let tables = first.map(encode_record).chain(self.table_records());
         let mut count = 0;
-        tables.map(Some).chain(std::iter::once(None)).map(move |record| match record {
+        self.table_records().map(Some).chain(std::iter::once(None)).map(move |record| match record {
             Some(record) => {
                 count += 1;
                 record
@@ -210,36 +202,81 @@ impl RouteInfo {
     }
 
     fn table_records(&self) -> impl Iterator<Item = Encoded> + Send {
-        let groups = self.groups.iter().map(|(name, group)| Record::BrokerData(name.clone(), group.clone()));
-        let clusters = self
-            .clusters
-            .iter()
-            .map(|(c, names)| Record::Cluster(c.clone(), names.iter().cloned().collect()));
-        let live = self.live.iter().map(|(key, live)| Record::BrokerLiveInfo(key.clone(), live.clone()));
-        let filters =
-            self.filter_servers.iter().map(|(k, list)| Record::FilterServers(k.clone(), list.clone()));
-        let statics = self.static_topics.iter().flat_map(|(topic, infos)| {
+        // No `..`, so that a new field does not compile until it is listed.
+        let Self {
+            revision,
+            groups,
+            clusters,
+            live,
+            filter_servers,
+            static_topics,
+            kv,
+            settings,
+            audit,
+            history,
+            brokers_version,
+            settings_version,
+            deleted,
+            tenures,
+            eviction_guard,
+            cluster_version,
+            member_addresses,
+            acknowledged,
+            retired,
+            users,
+            controlled,
+            election_offsets,
+            drains,
+            suspensions,
+            directives,
+            views,
+            // In `topic_records`.
+            topics: _,
+            queue_data: _,
+            // Derived from the others.
+            kv_bytes: _,
+            state_bytes: _,
+            topic_changes: _,
+        } = self;
+        let head = Record::Head(Head {
+            revision: *revision,
+            brokers_version: *brokers_version,
+            settings_version: *settings_version,
+            settings: (**settings).clone(),
+        });
+        let version = Some(*cluster_version)
+            .filter(|version| *version > ClusterVersion::FIRST)
+            .map(Record::ClusterVersion);
+        let groups = groups.iter().map(|(name, group)| Record::BrokerData(name.clone(), group.clone()));
+        let clusters =
+            clusters.iter().map(|(c, names)| Record::Cluster(c.clone(), names.iter().cloned().collect()));
+        let brokers = live.iter().map(|(key, live)| Record::BrokerLiveInfo(key.clone(), live.clone()));
+        let filters = filter_servers.iter().map(|(k, list)| Record::FilterServers(k.clone(), list.clone()));
+        let statics = static_topics.iter().flat_map(|(topic, infos)| {
             infos.iter().map(|(name, info)| Record::StaticInfo(topic.clone(), name.clone(), info.clone()))
         });
-        let kv = self.kv.iter().flat_map(|(namespace, keys)| {
+        let kv = kv.iter().flat_map(|(namespace, keys)| {
             let entries =
                 keys.iter().map(|(k, value)| Record::Kv(namespace.clone(), k.clone(), value.clone()));
             std::iter::once(Record::Namespace(namespace.clone())).chain(entries)
         });
-        let deleted = self.deleted.iter().map(|(topic, &Deletion { at, is_recreated })| {
+        let deleted = deleted.iter().map(|(topic, &Deletion { at, is_recreated })| {
             if is_recreated {
                 Record::Recreated(topic.clone(), at)
             } else {
                 Record::Deleted(topic.clone(), at)
             }
         });
-        let audit = self.audit().map(|record| Record::Audit(record.clone()));
-        let guard = self.eviction_guard.map(Record::EvictionGuard);
-        let addresses =
-            self.member_addresses.iter().map(|(node, at)| Record::MemberAddresses(*node, at.clone()));
-        let acknowledged =
-            self.acknowledged.iter().map(|(key, until)| Record::Acknowledged(key.clone(), *until));
-        let before_topics = groups.chain(clusters).chain(live).map(encode_record);
+        let audit = audit.iter().map(|record| Record::Audit(record.clone()));
+        let guard = eviction_guard.map(Record::EvictionGuard);
+        let addresses = member_addresses.iter().map(|(node, at)| Record::MemberAddresses(*node, at.clone()));
+        let acknowledged = acknowledged.iter().map(|(key, until)| Record::Acknowledged(key.clone(), *until));
+        let before_topics = std::iter::once(head)
+            .chain(version)
+            .chain(groups)
+            .chain(clusters)
+            .chain(brokers)
+            .map(encode_record);
         let after_topics = filters
             .chain(statics)
             .chain(kv)
@@ -248,25 +285,21 @@ impl RouteInfo {
             .chain(guard)
             .chain(addresses)
             .chain(acknowledged)
-            .chain(self.retired.iter().map(|(node, successor)| Record::Retired(*node, *successor)))
-            .chain(self.users.iter().map(|(key, user)| Record::User(key.clone(), user.clone())))
+            .chain(retired.iter().map(|(node, successor)| Record::Retired(*node, *successor)))
+            .chain(users.iter().map(|(key, user)| Record::User(key.clone(), user.clone())))
+            .chain(live.iter().filter_map(|(key, live)| Some(Record::BodyDigest(key.clone(), live.body?))))
+            .chain(controlled.iter().map(|(name, group)| Record::Controlled(name.clone(), group.clone())))
+            .chain(drains.iter().map(|(broker, origin)| Record::Drain(broker.clone(), origin.clone())))
+            .chain(views.iter().map(|(name, view)| Record::AddressView(name.clone(), view.clone())))
+            .chain(history.iter().cloned().map(Record::History))
             .chain(
-                self.live.iter().filter_map(|(key, live)| Some(Record::BodyDigest(key.clone(), live.body?))),
+                group_notes(controlled).map(|(name, notes)| Record::GroupNotes(name.clone(), notes.clone())),
             )
+            .chain(directives.iter().map(|(key, given)| Record::Directive(key.clone(), given.clone())))
+            .chain(suspensions.iter().map(|(name, by)| Record::Suspension(name.clone(), by.clone())))
+            .chain(tenures.iter().map(|(name, tenure)| Record::Tenure(name.clone(), *tenure)))
             .chain(
-                self.controlled.iter().map(|(name, group)| Record::Controlled(name.clone(), group.clone())),
-            )
-            .chain(self.drains.iter().map(|(broker, origin)| Record::Drain(broker.clone(), origin.clone())))
-            .chain(self.views.iter().map(|(name, view)| Record::AddressView(name.clone(), view.clone())))
-            .chain(self.history.iter().cloned().map(Record::History))
-            .chain(self.group_notes().map(|(name, notes)| Record::GroupNotes(name.clone(), notes.clone())))
-            .chain(self.directives.iter().map(|(key, given)| Record::Directive(key.clone(), given.clone())))
-            .chain(self.suspensions.iter().map(|(name, by)| Record::Suspension(name.clone(), by.clone())))
-            .chain(self.tenures.iter().map(|(name, tenure)| Record::Tenure(name.clone(), *tenure)))
-            .chain(
-                self.election_offsets
-                    .iter()
-                    .map(|(name, offset)| Record::ElectionOffset(name.clone(), *offset)),
+                election_offsets.iter().map(|(name, offset)| Record::ElectionOffset(name.clone(), *offset)),
             );
         before_topics.chain(self.topic_records()).chain(after_topics.map(encode_record))
     }

@@ -1,12 +1,22 @@
 //! Per-table state hashes, which let nodes compare their states and find where they diverge.
 
-use crate::command::{Name, Origin, StaticTopicInfo};
+use crate::cluster_version::Feature;
+use crate::command::{MemberAddresses, Name, Origin, StaticTopicInfo};
+use crate::controller::ControlledGroup;
+use crate::directives::Directive;
 use crate::format::encode_stored;
-use crate::route_info::topics::queue_data::QueueData;
-use crate::route_info::{AuditRecord, BrokerKey, RouteInfo};
-use crate::{ClusterVersion, Position};
+use crate::overrides::AddressView;
+use crate::route_info::tables::facts::{Deletion, Tenure};
+use crate::route_info::tables::group_notes;
+use crate::route_info::topics::queue_data::{QueueData, QueueDataPool};
+use crate::route_info::topics::table::TopicTable;
+use crate::route_info::{AuditRecord, BrokerData, BrokerKey, BrokerLiveInfo, Given, RouteInfo};
+use crate::user::User;
+use crate::{ClusterVersion, Position, Settings};
+use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::sync::Arc;
 use twox_hash::XxHash3_128;
 
 /// Version of the hashing scheme. Only hashes of the same format are comparable.
@@ -164,31 +174,74 @@ impl RouteInfo {
     /// tables.
     #[must_use]
     pub fn state_hash(&self) -> StateHash {
+        // No `..`, so that a new field does not compile until it is listed.
+        let Self {
+            topics,
+            queue_data,
+            groups,
+            clusters,
+            live,
+            filter_servers,
+            static_topics,
+            kv,
+            settings,
+            audit,
+            history,
+            brokers_version,
+            settings_version,
+            deleted,
+            tenures,
+            eviction_guard,
+            cluster_version,
+            member_addresses,
+            acknowledged,
+            retired,
+            users,
+            controlled,
+            election_offsets,
+            drains,
+            suspensions,
+            directives,
+            views,
+            revision: _,
+            // Derived from the others.
+            kv_bytes: _,
+            state_bytes: _,
+            topic_changes: _,
+        } = self;
+        let mut versions = Hasher::new();
+        versions.position(*brokers_version);
+        versions.position(*settings_version);
+        add_deletions(&mut versions, deleted);
+        add_cluster_state(&mut versions, *eviction_guard, *cluster_version);
+        add_members(&mut versions, member_addresses, retired);
+        add_users(&mut versions, users);
+        add_acknowledgments(&mut versions, acknowledged);
         let mut tables: Vec<(Name, u128)> = vec![
-            ("topics".into(), self.hash_topics()),
-            ("groups".into(), self.hash_groups()),
-            ("clusters".into(), self.hash_clusters()),
-            ("live".into(), self.hash_live()),
-            ("filter_servers".into(), self.hash_filter_servers()),
-            ("static_topics".into(), self.hash_static_topics()),
-            ("kv".into(), self.hash_kv()),
-            ("settings".into(), self.hash_settings()),
-            ("audit".into(), hash_records(self.audit())),
-            ("versions".into(), self.hash_versions()),
+            ("topics".into(), hash_topics(topics, queue_data)),
+            ("groups".into(), hash_groups(groups)),
+            ("clusters".into(), hash_clusters(clusters)),
+            ("live".into(), hash_live(live)),
+            ("filter_servers".into(), hash_filter_servers(filter_servers)),
+            ("static_topics".into(), hash_static_topics(static_topics)),
+            ("kv".into(), hash_kv(kv)),
+            ("settings".into(), hash_settings(settings)),
+            ("audit".into(), hash_records(audit.iter())),
+            ("versions".into(), versions.finish()),
         ];
         // Omitted while empty, so that older builds compute the same hash.
-        if !self.controlled.is_empty() {
-            tables.push(("controller".into(), self.hash_controller()));
+        if !controlled.is_empty() {
+            tables.push(("controller".into(), hash_controller(controlled, election_offsets)));
         }
-        if self.cluster_version >= ClusterVersion::SIXTH {
-            tables.push(("overrides".into(), self.hash_overrides()));
-            tables.push(("history".into(), hash_records(self.history.iter())));
+        if cluster_version.has(Feature::History) {
+            tables.push(("overrides".into(), hash_overrides(drains, directives, views)));
+            tables.push(("history".into(), hash_records(history.iter())));
         }
-        if !self.suspensions.is_empty() {
-            tables.push(("suspensions".into(), self.hash_suspensions()));
+        if !suspensions.is_empty() {
+            tables.push(("suspensions".into(), hash_suspensions(suspensions)));
         }
-        if !self.tenures.is_empty() {
-            tables.push(("tenures".into(), self.hash_tenures()));
+        if !tenures.is_empty() {
+            tables.push(("tenures".into(), hash_tenures(tenures)));
         }
         let mut total = Hasher::new();
         total.number(u64::from(HASH_FORMAT));
@@ -198,214 +251,232 @@ impl RouteInfo {
         }
         StateHash { format: HASH_FORMAT, tables, total: total.finish() }
     }
+}
 
-    fn hash_topics(&self) -> u128 {
-        let mut h = Hasher::new();
-        let encoder = self.queue_data.encoder(queue_bytes);
-        for topic in self.topics.rows() {
-            h.text(topic.name);
-            h.position(topic.version);
-            h.number(topic.ids.len() as u64);
-            for id in topic.ids {
-                h.bytes(&encoder.encode(*id));
-            }
+fn hash_topics(topics: &TopicTable, queue_data: &QueueDataPool) -> u128 {
+    let mut h = Hasher::new();
+    let encoder = queue_data.encoder(queue_bytes);
+    for topic in topics.rows() {
+        h.text(topic.name);
+        h.position(topic.version);
+        h.number(topic.ids.len() as u64);
+        for id in topic.ids {
+            h.bytes(&encoder.encode(*id));
         }
-        h.finish()
     }
+    h.finish()
+}
 
-    fn hash_groups(&self) -> u128 {
-        let mut h = Hasher::new();
-        for (name, group) in &self.groups {
+fn hash_groups(groups: &OrdMap<Name, BrokerData>) -> u128 {
+    let mut h = Hasher::new();
+    for (name, group) in groups {
+        h.text(name);
+        h.text(&group.cluster);
+        h.optional(group.zone.as_ref());
+        h.flag(group.acting_master);
+        h.position(group.version);
+        h.number(group.brokers.len() as u64);
+        for (id, address) in group.brokers.iter() {
+            h.signed(*id);
+            h.text(address);
+        }
+    }
+    h.finish()
+}
+
+fn hash_clusters(clusters: &OrdMap<Name, OrdSet<Name>>) -> u128 {
+    let mut h = Hasher::new();
+    for (cluster, names) in clusters {
+        h.text(cluster);
+        h.number(names.len() as u64);
+        for name in names {
             h.text(name);
-            h.text(&group.cluster);
-            h.optional(group.zone.as_ref());
-            h.flag(group.acting_master);
-            h.position(group.version);
-            h.number(group.brokers.len() as u64);
-            for (id, address) in group.brokers.iter() {
-                h.signed(*id);
-                h.text(address);
-            }
         }
-        h.finish()
     }
+    h.finish()
+}
 
-    fn hash_clusters(&self) -> u128 {
-        let mut h = Hasher::new();
-        for (cluster, names) in &self.clusters {
-            h.text(cluster);
-            h.number(names.len() as u64);
-            for name in names {
-                h.text(name);
-            }
+fn hash_live(live: &OrdMap<BrokerKey, BrokerLiveInfo>) -> u128 {
+    let mut h = Hasher::new();
+    for (key, live) in live {
+        h.key(key);
+        h.text(&live.broker);
+        h.signed(live.id);
+        h.signed(live.data_version.state_version);
+        h.signed(live.data_version.timestamp);
+        h.signed(live.data_version.counter);
+        h.number(live.timeout_ms);
+        h.optional(live.ha_address.as_ref());
+        h.position(live.incarnation);
+        if let Some(body) = live.body {
+            h.text("body_digest");
+            h.bytes(&body.digest.to_le_bytes());
+            h.position(body.group_version);
         }
-        h.finish()
     }
+    h.finish()
+}
 
-    fn hash_live(&self) -> u128 {
-        let mut h = Hasher::new();
-        for (key, live) in &self.live {
-            h.key(key);
-            h.text(&live.broker);
-            h.signed(live.id);
-            h.signed(live.data_version.state_version);
-            h.signed(live.data_version.timestamp);
-            h.signed(live.data_version.counter);
-            h.number(live.timeout_ms);
-            h.optional(live.ha_address.as_ref());
-            h.position(live.incarnation);
-            if let Some(body) = live.body {
-                h.text("body_digest");
-                h.bytes(&body.digest.to_le_bytes());
-                h.position(body.group_version);
-            }
+fn hash_filter_servers(filter_servers: &OrdMap<BrokerKey, Arc<[Name]>>) -> u128 {
+    let mut h = Hasher::new();
+    for (key, list) in filter_servers {
+        h.key(key);
+        h.number(list.len() as u64);
+        for server in list.iter() {
+            h.text(server);
         }
-        h.finish()
     }
+    h.finish()
+}
 
-    fn hash_filter_servers(&self) -> u128 {
-        let mut h = Hasher::new();
-        for (key, list) in &self.filter_servers {
-            h.key(key);
-            h.number(list.len() as u64);
-            for server in list.iter() {
-                h.text(server);
-            }
-        }
-        h.finish()
-    }
-
-    fn hash_static_topics(&self) -> u128 {
-        let mut h = Hasher::new();
-        for (topic, infos) in &self.static_topics {
-            h.text(topic);
-            h.number(infos.len() as u64);
-            for (broker, info) in infos {
-                h.text(broker);
-                h.static_info(info);
-            }
-        }
-        h.finish()
-    }
-
-    fn hash_kv(&self) -> u128 {
-        let mut h = Hasher::new();
-        for (namespace, keys) in &self.kv {
-            h.text(namespace);
-            h.number(keys.len() as u64);
-            for (key, value) in keys {
-                h.text(key);
-                h.optional(value.as_ref());
-            }
-        }
-        h.finish()
-    }
-
-    fn hash_settings(&self) -> u128 {
-        let mut h = Hasher::new();
-        for (name, text) in self.settings.hashed_properties() {
-            h.text(name);
-            h.text(&text);
-        }
-        h.finish()
-    }
-
-    fn hash_overrides(&self) -> u128 {
-        let mut h = Hasher::new();
-        h.number(self.drains.len() as u64);
-        for (broker, origin) in &self.drains {
+fn hash_static_topics(static_topics: &OrdMap<Name, OrdMap<Name, Arc<StaticTopicInfo>>>) -> u128 {
+    let mut h = Hasher::new();
+    for (topic, infos) in static_topics {
+        h.text(topic);
+        h.number(infos.len() as u64);
+        for (broker, info) in infos {
             h.text(broker);
-            h.origin(origin);
+            h.static_info(info);
         }
-        for entry in &self.directives {
-            h.bytes(&encode_stored("directive", &entry));
-        }
-        for entry in &self.views {
-            h.bytes(&encode_stored("address view", &entry));
-        }
-        h.finish()
     }
+    h.finish()
+}
 
-    fn hash_suspensions(&self) -> u128 {
-        let mut h = Hasher::new();
-        for (broker, origin) in &self.suspensions {
-            h.text(broker);
-            h.origin(origin);
-        }
-        h.finish()
-    }
-
-    fn hash_tenures(&self) -> u128 {
-        let mut h = Hasher::new();
-        for (broker, tenure) in &self.tenures {
-            h.text(broker);
-            h.position(tenure.since);
-            h.number(tenure.permission as u64);
-        }
-        h.finish()
-    }
-
-    fn hash_controller(&self) -> u128 {
-        let mut h = Hasher::new();
-        for entry in &self.controlled {
-            // The encoding is a stored format, so it is stable.
-            h.bytes(&encode_stored("controlled group", &entry));
-        }
-        for entry in self.group_notes() {
-            h.bytes(&encode_stored("group notes", &entry));
-        }
-        for (broker, offset) in &self.election_offsets {
-            h.text(broker);
-            h.signed(*offset);
-        }
-        h.finish()
-    }
-
-    fn hash_versions(&self) -> u128 {
-        let mut h = Hasher::new();
-        h.position(self.brokers_version);
-        h.position(self.settings_version);
-        for (topic, deletion) in &self.deleted {
-            h.text(topic);
-            h.position(deletion.at);
-            if deletion.is_recreated {
-                h.text("recreated");
-            }
-        }
-        // Hashed only while active, so that states without the guard keep their format 1 hash.
-        if let Some(at) = self.eviction_guard {
-            h.text("eviction_guard");
-            h.position(at);
-        }
-        if self.cluster_version > ClusterVersion::FIRST {
-            h.text("cluster_version");
-            h.number(u64::from(self.cluster_version.0));
-        }
-        for (node, addresses) in &self.member_addresses {
-            h.text("member_addresses");
-            h.number(*node);
-            h.text(&addresses.client);
-            h.optional(addresses.http.as_ref());
-        }
-        for (node, successor) in &self.retired {
-            h.text("retired");
-            h.number(*node);
-            h.flag(successor.is_some());
-            h.number(successor.unwrap_or_default());
-        }
-        // Secrets are excluded: `status` shows this hash, so an attacker could use it to verify a guessed
-        // secret.
-        for (key, user) in &self.users {
-            h.text("user");
+fn hash_kv(kv: &OrdMap<Name, OrdMap<Name, Option<Name>>>) -> u128 {
+    let mut h = Hasher::new();
+    for (namespace, keys) in kv {
+        h.text(namespace);
+        h.number(keys.len() as u64);
+        for (key, value) in keys {
             h.text(key);
-            h.number(user.role as u64);
-            h.number(user.secrets.len() as u64);
+            h.optional(value.as_ref());
         }
-        for (key, until) in &self.acknowledged {
-            h.text("acknowledged");
-            h.text(key);
-            h.number(*until);
+    }
+    h.finish()
+}
+
+fn hash_settings(settings: &Settings) -> u128 {
+    let mut h = Hasher::new();
+    for (name, text) in settings.hashed_properties() {
+        h.text(name);
+        h.text(&text);
+    }
+    h.finish()
+}
+
+fn hash_overrides(
+    drains: &OrdMap<Name, Origin>,
+    directives: &OrdMap<(Name, Directive), Given>,
+    views: &OrdMap<Name, Arc<AddressView>>,
+) -> u128 {
+    let mut h = Hasher::new();
+    h.number(drains.len() as u64);
+    for (broker, origin) in drains {
+        h.text(broker);
+        h.origin(origin);
+    }
+    for entry in directives {
+        h.bytes(&encode_stored("directive", &entry));
+    }
+    for entry in views {
+        h.bytes(&encode_stored("address view", &entry));
+    }
+    h.finish()
+}
+
+fn hash_suspensions(suspensions: &OrdMap<Name, Origin>) -> u128 {
+    let mut h = Hasher::new();
+    for (broker, origin) in suspensions {
+        h.text(broker);
+        h.origin(origin);
+    }
+    h.finish()
+}
+
+fn hash_tenures(tenures: &OrdMap<Name, Tenure>) -> u128 {
+    let mut h = Hasher::new();
+    for (broker, tenure) in tenures {
+        h.text(broker);
+        h.position(tenure.since);
+        h.number(tenure.permission as u64);
+    }
+    h.finish()
+}
+
+fn hash_controller(
+    controlled: &OrdMap<Name, Arc<ControlledGroup>>,
+    election_offsets: &OrdMap<Name, i64>,
+) -> u128 {
+    let mut h = Hasher::new();
+    for entry in controlled {
+        // The encoding is a stored format, so it is stable.
+        h.bytes(&encode_stored("controlled group", &entry));
+    }
+    for entry in group_notes(controlled) {
+        h.bytes(&encode_stored("group notes", &entry));
+    }
+    for (broker, offset) in election_offsets {
+        h.text(broker);
+        h.signed(*offset);
+    }
+    h.finish()
+}
+
+fn add_deletions(h: &mut Hasher, deleted: &OrdMap<Name, Deletion>) {
+    for (topic, deletion) in deleted {
+        h.text(topic);
+        h.position(deletion.at);
+        if deletion.is_recreated {
+            h.text("recreated");
         }
-        h.finish()
+    }
+}
+
+fn add_cluster_state(h: &mut Hasher, eviction_guard: Option<Position>, cluster_version: ClusterVersion) {
+    // Hashed only while active, so that states without the guard keep their format 1 hash.
+    if let Some(at) = eviction_guard {
+        h.text("eviction_guard");
+        h.position(at);
+    }
+    if cluster_version > ClusterVersion::FIRST {
+        h.text("cluster_version");
+        h.number(u64::from(cluster_version.0));
+    }
+}
+
+fn add_members(
+    h: &mut Hasher,
+    member_addresses: &OrdMap<u64, MemberAddresses>,
+    retired: &OrdMap<u64, Option<u64>>,
+) {
+    for (node, addresses) in member_addresses {
+        h.text("member_addresses");
+        h.number(*node);
+        h.text(&addresses.client);
+        h.optional(addresses.http.as_ref());
+    }
+    for (node, successor) in retired {
+        h.text("retired");
+        h.number(*node);
+        h.flag(successor.is_some());
+        h.number(successor.unwrap_or_default());
+    }
+}
+
+/// Secrets are excluded: `status` shows this hash, so an attacker could use it to verify a guessed secret.
+fn add_users(h: &mut Hasher, users: &OrdMap<Name, User>) {
+    for (key, user) in users {
+        h.text("user");
+        h.text(key);
+        h.number(user.role as u64);
+        h.number(user.secrets.len() as u64);
+    }
+}
+
+fn add_acknowledgments(h: &mut Hasher, acknowledged: &OrdMap<Name, u64>) {
+    for (key, until) in acknowledged {
+        h.text("acknowledged");
+        h.text(key);
+        h.number(*until);
     }
 }

@@ -4,11 +4,12 @@
 //! numbers follow from the order of the values, so they are the same on every node, unlike ids.
 
 use super::chunks::{Encoded, RECORD, Record, encode_record};
+use crate::cluster_version::Feature;
 use crate::command::Name;
 use crate::route_info::topics::leaf::Row;
 use crate::route_info::topics::queue_data::{Encoder, QueueData, QueueDataId};
 use crate::route_info::{RouteInfo, Topic};
-use crate::{ClusterVersion, Position, format};
+use crate::{Position, format};
 use foldhash::HashMap;
 use std::ops::Range;
 
@@ -20,7 +21,7 @@ const COMPACT_TOPIC_VARIANT: u8 = 25;
 impl RouteInfo {
     pub(super) fn topic_records(&self) -> Box<dyn Iterator<Item = Encoded> + Send + '_> {
         let pool = &self.queue_data;
-        if self.cluster_version < ClusterVersion::SEVENTH {
+        if !self.cluster_version.has(Feature::CompactTopics) {
             let encoder = pool.encoder(|value| format::encode_stored(RECORD, value));
             return Box::new(self.topics.rows().map(move |topic| encode_expanded(topic, &encoder)));
         }

@@ -15,7 +15,7 @@ use super::topics::queue_data::QueueDataPool;
 use super::topics::recent_changes::TopicChanges;
 use super::topics::table::TopicTable;
 use crate::command::{DataVersion, MASTER_ID, MemberAddresses, Name, Origin, StaticTopicInfo};
-use crate::controller::ControlledGroup;
+use crate::controller::{ControlledGroup, GroupNotes};
 use crate::directives::Directive;
 use crate::overrides::AddressView;
 use crate::user::User;
@@ -172,6 +172,13 @@ pub struct RouteInfo {
     pub(super) directives: OrdMap<(Name, Directive), Given>,
     /// Address views by name.
     pub(super) views: OrdMap<Name, Arc<AddressView>>,
+}
+
+/// Returns the notes that are not empty. They are stored and hashed apart from their groups, whose encoding is fixed.
+pub(super) fn group_notes(
+    controlled: &OrdMap<Name, Arc<ControlledGroup>>,
+) -> impl Iterator<Item = (&Name, &GroupNotes)> {
+    controlled.iter().map(|(name, group)| (name, &group.notes)).filter(|(_, notes)| !notes.is_empty())
 }
 
 impl RouteInfo {

@@ -12,10 +12,11 @@ use crate::namesrv::service::tally::Count;
 use crate::remoting::protocol::Reply;
 use raft::RequestError;
 use std::sync::Arc;
+use storage::cluster_version::Feature;
 use storage::command::{Change, Registration};
 use storage::deliberate_bug::Bug;
 use storage::route_info::RegistrationCheck;
-use storage::{ClusterVersion, Outcome, Position};
+use storage::{Outcome, Position};
 use tokio::time::Instant;
 
 /// The result of reconciling a registration with the table.
@@ -135,7 +136,7 @@ impl PendingRegistration {
         }
         self.registrar.counters.differences.add_one();
         let change = match self.received.digest_without_doubt(self.conclusion.findings) {
-            Some(digest) if table.cluster_version() >= ClusterVersion::FOURTH => {
+            Some(digest) if table.cluster_version().has(Feature::BodyDigests) => {
                 Change::RegisterBrokerWithDigest(difference, digest)
             }
             _ => Change::RegisterBroker(difference),

@@ -1,9 +1,10 @@
 //! Lets the receiving node skip no-op registrations and propose only the difference for the rest.
 
+use crate::Position;
+use crate::cluster_version::Feature;
 use crate::command::{Basis, Name, Registration, TopicConfig};
 use crate::outcome::Event;
 use crate::route_info::{BrokerKey, RegistrationCheck, RouteInfo, Section};
-use crate::{ClusterVersion, Position};
 
 impl RouteInfo {
     /// Predicts the effect of a full registration, using the same rules as apply.
@@ -68,7 +69,7 @@ impl RouteInfo {
     /// Returns the last revision that changed a relevant setting, deleted one of the topics or registered the
     /// address. `None` for a known name, and before cluster version 7.
     fn unknown_name_touched_at(&self, r: &Registration) -> Option<u64> {
-        if self.cluster_version < ClusterVersion::SEVENTH || self.groups.contains_key(&r.broker) {
+        if !self.cluster_version.has(Feature::DelayConflicts) || self.groups.contains_key(&r.broker) {
             return None;
         }
         let holder = self.live.get(&BrokerKey { cluster: r.cluster.clone(), address: r.address.clone() });

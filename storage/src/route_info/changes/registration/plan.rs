@@ -1,13 +1,14 @@
 //! Computes the effect of a registration. This is the pure half of REGISTER_BROKER, shared by apply and the
 //! check before proposing.
 
+use crate::Position;
+use crate::cluster_version::Feature;
 use crate::command::{
     Basis, HEARTBEAT_TIMEOUT_DEFAULT_MS, MASTER_ID, Name, PERM_WRITE, QueueConfig, Registration,
     StaticTopicInfo, TopicConfig,
 };
 use crate::outcome::{Outcome, RemovedBy};
 use crate::route_info::{BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo};
-use crate::{ClusterVersion, Position};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The changes that a registration would make, excluding anything already in the tables.
@@ -195,7 +196,7 @@ impl RouteInfo {
 
     fn topics_to_drop(&self, r: &Registration, topics: &[&TopicConfig], rule: &TopicRule) -> Vec<Name> {
         let by_setting = self.settings.delete_topic_with_broker_registration && r.static_infos.is_empty();
-        let by_name = self.cluster_version >= ClusterVersion::SEVENTH && r.basis != Basis::Whole;
+        let by_name = self.cluster_version.has(Feature::UnlistedTopics) && r.basis != Basis::Whole;
         if !(rule.sets_topics && (by_setting || by_name)) {
             return Vec::new();
         }

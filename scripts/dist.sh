@@ -42,7 +42,8 @@ collect_files() {
   # In the repository's layout, so that links between the pages stay valid.
   mkdir -p "$manual"
   cp -R README.md README.zh-CN.md SECURITY.md CHANGELOG.md CONTRIBUTING.md LICENSE docker-compose.yml docs deploy "$manual"
-  install -D src/admin/openapi.yaml "$manual/src/admin/openapi.yaml"
+  # shellcheck disable=SC2046  # the paths have no spaces
+  cp --parents src/admin/openapi.yaml $(grep -o '](\([a-z_]*/\)*[a-z_]*\.rs)' README.md | tr -d ']()' | sort -u) "$manual"
   mkdir "$stage/share/raft-namesrv"
   cp --parents scripts/{cluster,query,chaos/*,lib/{base,chaos,chaos-container,compose,processes}}.sh "$stage/share/raft-namesrv"
   chmod -R u=rwX,go=rX "$stage"

@@ -9,6 +9,7 @@ mod client;
 mod connections;
 mod controller;
 mod convergence;
+mod distant_nodes;
 mod embedding;
 mod forwarding;
 mod lagging_node;

@@ -46,7 +46,7 @@ use crate::util::budget::{BudgetLimits, Budgets};
 use crate::util::counter::Counter;
 use address_view::{ViewSelector, Viewer};
 use futures_util::future::join;
-use proposer::Proposer;
+use proposer::{Proposer, Tables};
 use raft::Node;
 use reader::{DelayedRead, Reader};
 use readiness::ReadGate;
@@ -393,8 +393,17 @@ impl Service {
     fn write(&self, sender: Sender, change: Change, shape: ReplyShape, options: ReadOptions) -> Progress {
         let deadline = Instant::now() + self.options.request_deadline;
         let proposer = Arc::clone(&self.proposer);
+        let barrier = matches!(change, Change::RegisterTopic(_)).then(|| proposer.begin_barrier(deadline));
         let write = async move {
-            let reply = match proposer.propose(&sender, change, deadline).await {
+            let proposed = match barrier {
+                Some(barrier) => {
+                    proposer
+                        .register_topic(&sender, change, barrier.await.unwrap_or(Tables::MayLag), deadline)
+                        .await
+                }
+                None => proposer.propose(&sender, change, deadline).await,
+            };
+            let reply = match proposed {
                 Ok(done) => {
                     let reply = replies::of_outcome(&done.outcome, shape);
                     with_revision(reply, options, Some(done.position.index))

@@ -6,9 +6,11 @@ use raft::{Node, NodeId, Proposed, RequestError, WarnLimit};
 use std::sync::Arc;
 use storage::cluster_version::Feature;
 use storage::command::{Change, Origin, RemoveBrokers};
+use storage::route_info::Prepared;
 use storage::runtime::Runtime;
 use storage::{Command, Outcome, Position, RouteInfo};
 use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
 
 /// Proposes changes on behalf of this node.
 pub(super) struct Proposer {
@@ -16,6 +18,13 @@ pub(super) struct Proposer {
     node_id: NodeId,
     /// Supplies the wall-clock time, which commands carry for display only.
     runtime: Arc<dyn Runtime>,
+}
+
+/// Whether this node is known to have applied every write that was acknowledged before a request arrived.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Tables {
+    CaughtUp,
+    MayLag,
 }
 
 impl Proposer {
@@ -39,18 +48,39 @@ impl Proposer {
         change: Change,
         deadline: Instant,
     ) -> Result<Proposed, RequestError> {
-        if !matches!(change, Change::RegisterTopic(_)) {
-            return self.propose_once(sender, change, deadline).await;
-        }
-        // Brokers do not retry. Each attempt begins with a read barrier, and checks whether the request has become late.
+        self.propose_once(sender, change, Tables::MayLag, deadline).await
+    }
+
+    /// Begins the read barrier of a single topic as the request arrives. Brokers can share a connection, and on a slow
+    /// link the last would time out if each barrier had to wait for its turn.
+    pub(super) fn begin_barrier(&self, deadline: Instant) -> AbortOnDropHandle<Tables> {
+        let node = self.node.clone();
+        let barrier =
+            async move { node.read_barrier(deadline).await.map_or(Tables::MayLag, |_| Tables::CaughtUp) };
+        AbortOnDropHandle::new(tokio::spawn(barrier))
+    }
+
+    /// Like [`Proposer::propose`], for a single topic. Brokers do not retry, so this does, and checks each time whether
+    /// the request has become late.
+    pub(super) async fn register_topic(
+        &self,
+        sender: &Sender,
+        change: Change,
+        mut tables: Tables,
+        deadline: Instant,
+    ) -> Result<Proposed, RequestError> {
         let mut unknown = None;
         loop {
-            let result = self.propose_once(sender, change.clone(), deadline).await;
+            let result = self.propose_once(sender, change.clone(), tables, deadline).await;
             let may_retry = Instant::now() < deadline;
             match result {
                 Ok(Proposed { outcome: Outcome::Done { .. }, .. }) => return result,
-                Ok(Proposed { outcome: Outcome::Conflict { .. }, .. }) if may_retry => {}
-                Err(error @ RequestError::Unknown(_)) if may_retry => unknown = Some(error),
+                Ok(Proposed { outcome: Outcome::Conflict { .. }, .. }) if may_retry => {
+                    tables = Tables::CaughtUp
+                }
+                Err(error @ RequestError::Unknown(_)) if may_retry => {
+                    (unknown, tables) = (Some(error), Tables::MayLag)
+                }
                 // The earlier attempt may have taken effect all the same.
                 _ => return unknown.map_or(result, Err),
             }
@@ -61,10 +91,13 @@ impl Proposer {
         &self,
         sender: &Sender,
         mut change: Change,
+        tables: Tables,
         deadline: Instant,
     ) -> Result<Proposed, RequestError> {
         if sender.is_enforced() || may_be_late(&change) {
-            self.node.read_barrier(deadline).await?;
+            if tables == Tables::MayLag {
+                self.node.read_barrier(deadline).await?;
+            }
             if let Some(done) = check(sender, &mut change, &self.node.table())? {
                 return Ok(done);
             }
@@ -101,15 +134,19 @@ fn check(sender: &Sender, change: &mut Change, table: &RouteInfo) -> Result<Opti
             "the users changed after the request was authorized; send it again",
         ));
     }
+    let position = Position { index: revision_of(table), number: 0 };
     match change {
         Change::RegisterTopic(topic) if late::is_late_topic(sender, table, topic) => Err(refuse_late(sender)),
         Change::RegisterTopic(topic) if table.cluster_version().has(Feature::DelayConflicts) => {
             *change = Change::RegisterTopicAt(topic.clone(), table.topic_basis(topic));
-            Ok(None)
+            // Usually the copy at another node has made the change.
+            Ok(match table.prepare(Command { origin: Origin::default(), change: change.clone() }) {
+                Prepared::Done(outcome @ Outcome::Done { .. }) => Some(Proposed { position, outcome }),
+                _ => None,
+            })
         }
         Change::RemoveBrokers(removals) if is_unregister(removals) => {
             bind_incarnations(sender, removals, table)?;
-            let position = Position { index: revision_of(table), number: 0 };
             Ok(removals
                 .brokers
                 .is_empty()

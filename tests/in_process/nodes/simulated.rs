@@ -35,6 +35,15 @@ pub(crate) async fn alone_with(change: impl Fn(&mut NodeConfig)) -> Node {
 
 /// Like [`cluster`], with modified settings.
 pub(crate) async fn cluster_with(nodes: u16, change: impl Fn(&mut NodeConfig)) -> Vec<Node> {
+    distant_cluster(nodes, Duration::ZERO, change).await
+}
+
+/// Like [`cluster_with`], with this round trip between the nodes.
+pub(crate) async fn distant_cluster(
+    nodes: u16,
+    round_trip: Duration,
+    change: impl Fn(&mut NodeConfig),
+) -> Vec<Node> {
     // While a task waits on a socket, the paused clock jumps to the next timer. Keep those jumps short.
     tokio::spawn(async {
         loop {
@@ -50,6 +59,7 @@ pub(crate) async fn cluster_with(nodes: u16, change: impl Fn(&mut NodeConfig)) -
         let host = Host {
             ports: Arc::clone(&ports),
             peer_address: peer_address(id),
+            round_trip,
             log: Arc::default(),
             snapshots: MemorySnapshots::new(),
             directory: Arc::default(),
@@ -74,6 +84,7 @@ fn peer_address(id: u16) -> SocketAddr {
 pub(super) struct Host {
     ports: Arc<Ports>,
     peer_address: SocketAddr,
+    round_trip: Duration,
     pub(super) log: Arc<MemoryLog>,
     snapshots: MemorySnapshots,
     directory: Arc<MemoryDirectory>,
@@ -107,7 +118,12 @@ impl Host {
             snapshots: Arc::new(self.snapshots.clone()),
             directory: self.directory.clone(),
             directory_id: u128::from(config.node_id),
-            network: Arc::new(MemoryPeers { ports, accepted: accepted.into(), unplugged }),
+            network: Arc::new(MemoryPeers {
+                ports,
+                accepted: accepted.into(),
+                unplugged,
+                round_trip: self.round_trip,
+            }),
             peer_address: self.peer_address,
             clients,
             runtime: self.runtime.clone(),
@@ -124,6 +140,7 @@ struct MemoryPeers {
     ports: Arc<Ports>,
     accepted: tokio::sync::Mutex<mpsc::UnboundedReceiver<BoxedStream>>,
     unplugged: CancellationToken,
+    round_trip: Duration,
 }
 
 impl PeerNetwork for MemoryPeers {
@@ -132,7 +149,8 @@ impl PeerNetwork for MemoryPeers {
             let port = self.ports.lock().unwrap().get(address).cloned();
             // A refusal would get a killed leader replaced at once, and tests need the time without one.
             let (incoming, unplugged) = port.ok_or(io::ErrorKind::HostUnreachable)?;
-            let (near, far) = cable::connect([self.unplugged.clone(), unplugged], || Duration::ZERO);
+            let round_trip = self.round_trip;
+            let (near, far) = cable::connect([self.unplugged.clone(), unplugged], move || round_trip);
             incoming.send(Box::new(far)).map_err(|_| io::ErrorKind::HostUnreachable)?;
             Ok(Box::new(near) as BoxedStream)
         })

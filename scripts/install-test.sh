@@ -54,9 +54,10 @@ has_no_cli_dependency() { ! cargo tree --edges normal --prefix none | grep -E '^
 
 # enter_embedder DIRECTORY: writes a crate that embeds nodes, and changes into it.
 enter_embedder() {
-  mkdir -p "$1/src"
+  mkdir -p "$1/src/bin"
   cd "$1"
   cp "$repository/examples/embedded.rs" src/main.rs
+  cp "$repository/examples/operations.rs" src/bin
   cp "$repository/rust-toolchain.toml" .
   cat >Cargo.toml <<MANIFEST
 [package]
@@ -84,6 +85,7 @@ try_embed() {
   go_on
   check '  without the dependencies of the command line' has_no_cli_dependency
   check '  and runs the example' prints '^node [123]: orders is on broker-a' target/debug/embedder
+  check '  and the example that replaces a node and restores a backup' prints '^node 7: the currency is EUR' target/debug/operations
   cd "$work"
 }
 

@@ -77,7 +77,7 @@ mod util;
 pub use admin::api::StatusView as Status;
 pub use embed::{
     Answer, BrokerGroup, Changes, Client, Error, Event, LocalCluster, Node, NodeBuilder, Queues, Route,
-    SimulatedBroker, SimulatedBrokerBuilder, Watch,
+    SimulatedBroker, SimulatedBrokerBuilder, StaticMapping, Watch,
 };
 pub use node::client::ClientCredentials;
 pub use node::{Listeners, NodeConfig, RunError, RunningNode};

@@ -46,8 +46,34 @@ pub(super) async fn get(
 }
 
 async fn begin(running: &RunningNode, stale: bool, peer: SocketAddr) -> Result<Body, ApiError> {
+    let frames = encode(take(running, stale).await?, peer);
+    Ok(body(frames.map_err(|error| unavailable(format!("cannot start a backup: {error}")))?))
+}
+
+fn unavailable(message: String) -> ApiError {
+    ApiError::refused(StatusCode::SERVICE_UNAVAILABLE, message)
+}
+
+/// The tables at one revision. It counts toward the node's limit on backups until it is written or dropped.
+pub(crate) struct Backup {
+    head: BackupHead,
+    table: Arc<RouteInfo>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Backup {
+    pub(crate) fn revision(&self) -> u64 {
+        self.head.revision.index
+    }
+
+    pub(crate) fn write(self, out: impl FnMut(Vec<u8>) -> io::Result<()>) -> io::Result<()> {
+        backup::write(&self.head, &self.table, out)
+    }
+}
+
+/// Unless it may be `stale`, the backup has every acknowledged change.
+pub(crate) async fn take(running: &RunningNode, stale: bool) -> Result<Backup, ApiError> {
     let node = &running.node;
-    let unavailable = |message| ApiError::refused(StatusCode::SERVICE_UNAVAILABLE, message);
     let no_tables =
         || unavailable("this node has not received the tables of a cluster yet; ask another node".to_owned());
     let status = node.status();
@@ -71,19 +97,12 @@ async fn begin(running: &RunningNode, stale: bool, peer: SocketAddr) -> Result<B
         stale,
         release: env!("CARGO_PKG_VERSION").to_owned(),
     };
-    let frames = encode(head, table, peer, permit)
-        .map_err(|error| unavailable(format!("cannot start a backup: {error}")))?;
-    Ok(body(frames))
+    Ok(Backup { head, table, _permit: permit })
 }
 
 /// Encodes a backup on a thread that exits when the receiver is dropped. `None` marks the end of a complete
 /// backup.
-fn encode(
-    head: BackupHead,
-    table: Arc<RouteInfo>,
-    peer: SocketAddr,
-    permit: OwnedSemaphorePermit,
-) -> io::Result<mpsc::Receiver<Option<Vec<u8>>>> {
+fn encode(backup: Backup, peer: SocketAddr) -> io::Result<mpsc::Receiver<Option<Vec<u8>>>> {
     let (sender, frames) = mpsc::channel(FRAMES_MAX);
     let span = tracing::Span::current();
     std::thread::Builder::new().name("backup".into()).spawn(move || {
@@ -91,9 +110,8 @@ fn encode(
         raft::set_niceness(NICENESS.max(raft::niceness()));
         let send =
             |frame| sender.blocking_send(frame).map_err(|_| io::Error::other("the client stopped reading"));
-        let written = backup::write(&head, &table, |frame| send(Some(frame)));
-        drop((table, permit));
-        let revision = head.revision.index;
+        let revision = backup.revision();
+        let written = backup.write(|frame| send(Some(frame)));
         match written.and_then(|()| send(None)) {
             Ok(()) => tracing::info!(%peer, revision, "backup sent"),
             Err(error) => tracing::warn!(%peer, revision, "backup aborted: {error}"),

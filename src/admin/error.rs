@@ -9,10 +9,10 @@ use serde_json::json;
 
 /// An error response: one line of text, with its code in a header.
 #[derive(Debug)]
-pub(super) struct ApiError {
-    status: StatusCode,
-    code: ErrorCode,
-    pub(super) message: String,
+pub(crate) struct ApiError {
+    pub(crate) status: StatusCode,
+    pub(crate) code: ErrorCode,
+    pub(crate) message: String,
 }
 
 impl ApiError {

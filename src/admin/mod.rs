@@ -6,22 +6,25 @@
 //! - [`openapi`] describes all routes; a new route or field belongs in `openapi.yaml`.
 //! - [`page`] is the web page, which reads from [`browse`].
 //! - [`watch`] streams changes.
+//! - [`locate`] finds the port, for its clients.
 
 mod address_server;
 pub mod api;
 pub(crate) mod authorize;
-mod backup;
+pub(crate) mod backup;
 pub(crate) mod backup_schedule;
 mod browse;
 mod cluster;
 mod controller;
 mod drain;
-mod error;
+pub(crate) mod error;
 pub(crate) mod fleet;
 mod freshness;
 pub mod history;
 pub(crate) mod lists;
+pub(crate) mod locate;
 mod member_lookups;
+pub(crate) mod membership;
 mod metrics;
 mod openapi;
 mod page;

@@ -483,6 +483,7 @@ paths:
           description: From the `start` event. Send it when you resume, so that a new cluster rejects the old revision.
           schema: {type: string}
         - {name: topic, in: query, schema: {type: string}, description: "Watch only this topic and its brokers."}
+        - {name: typed, in: query, schema: {type: boolean}, description: "Send `events` instead of `changes`, as the Rust client needs."}
         - {name: Last-Event-ID, in: header, schema: {type: integer, minimum: 0}, description: "Overrides `from`."}
       responses:
         "200":
@@ -1367,6 +1368,14 @@ components:
             event: {const: changes}
             revision: {type: integer}
             changes: {type: array, items: {$ref: "#/components/schemas/HistoryRecord"}}
+            incomplete: {type: boolean, description: "Whether the revision may have changed more"}
+        - description: Only with `typed`. The changes in one revision.
+          type: object
+          required: [event, revision, events, incomplete]
+          properties:
+            event: {const: events}
+            revision: {type: integer}
+            events: {type: array, items: {type: object, additionalProperties: true, description: "The Rust type `Event`, as it serializes"}}
             incomplete: {type: boolean, description: "Whether the revision may have changed more"}
         - description: Only with `topic`. Sent once the watch has caught up, and after each change of the route.
           type: object

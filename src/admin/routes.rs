@@ -1,33 +1,23 @@
 //! HTTP routes and their handlers.
 
-use super::api::{MemberChangeRequest, MemberView, Readiness};
-use super::error::ApiError;
+use super::api::Readiness;
 use super::freshness::Freshness;
 use super::history::{HistoryView, MarkedHistory};
 use super::metrics::{self, NodeMetrics};
-use super::{address_server, cluster, controller, drain, fleet, openapi, users};
+use super::{address_server, cluster, controller, drain, fleet, membership, openapi, users};
 use crate::node::RunningNode;
 use axum::Json;
 use axum::Router;
-use axum::extract::{ConnectInfo, FromRef, Query, State};
+use axum::extract::{FromRef, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, options, post};
 use raft::util::on_thread;
-use raft::{NodeId, RequestError};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::time::Duration;
 use storage::RouteInfo;
 use storage::route_info::Section;
 use storage::settings::{SettingKind, Settings};
-use tokio::time::Instant;
-
-/// Timeout for a leadership transfer.
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
-/// Timeout for a membership change. It is long because a new node has to catch up first.
-const MEMBERS_TIMEOUT: Duration = Duration::from_secs(110);
 
 /// State shared by the handlers.
 #[derive(Clone)]
@@ -71,8 +61,8 @@ pub(super) fn router(running: RunningNode, node_metrics: NodeMetrics) -> Router 
         .route("/api/v1/backup/schedule", post(super::backup_schedule::report))
         .route("/api/v1/kv", get(kv))
         .route("/api/v1/users", get(users::list).post(users::change))
-        .route("/api/v1/members", post(members))
-        .route("/api/v1/transfer", post(transfer))
+        .route("/api/v1/members", post(membership::post_members))
+        .route("/api/v1/transfer", post(membership::post_transfer))
         .with_state(HttpPort { running, metrics: node_metrics })
 }
 
@@ -191,53 +181,4 @@ fn kv_view(table: &RouteInfo) -> BTreeMap<&str, BTreeMap<&str, &str>> {
 
 async fn kv(State(running): State<RunningNode>, Query(freshness): Query<Freshness>) -> Response {
     freshness.table(&running).await.map(|table| Json(kv_view(&table)).into_response()).into_response()
-}
-
-async fn members(
-    State(running): State<RunningNode>,
-    ConnectInfo(peer): ConnectInfo<SocketAddr>,
-    Json(request): Json<MemberChangeRequest>,
-) -> Response {
-    // The leader logs the outcome.
-    let change = raft::MemberChange::from(request);
-    tracing::info!(%peer, "asked to change the members: {change}");
-    match running.node.try_change_members(change, Instant::now() + MEMBERS_TIMEOUT).await {
-        Ok(()) => Json(running.node.status().members.iter().map(MemberView::new).collect::<Vec<_>>())
-            .into_response(),
-        Err(error) => conflict(&error, "the members were not changed", "the members may have been changed")
-            .into_response(),
-    }
-}
-
-#[derive(Debug, Deserialize)]
-struct TransferRequest {
-    to: Option<NodeId>,
-}
-
-#[derive(Debug, Serialize)]
-struct TransferResponse {
-    leader: NodeId,
-}
-
-async fn transfer(
-    State(running): State<RunningNode>,
-    ConnectInfo(peer): ConnectInfo<SocketAddr>,
-    Json(request): Json<TransferRequest>,
-) -> Response {
-    tracing::info!(%peer, to = request.to, "asked to transfer leadership");
-    match running.node.try_transfer(request.to, Instant::now() + TRANSFER_TIMEOUT).await {
-        Ok(leader) => Json(TransferResponse { leader }).into_response(),
-        Err(error) => {
-            conflict(&error, "leadership was not transferred", "leadership may have been transferred")
-                .into_response()
-        }
-    }
-}
-
-fn conflict(error: &RequestError, if_refused: &str, if_unknown: &str) -> ApiError {
-    let text = match error {
-        RequestError::Refused(why) => format!("{if_refused}: {why}"),
-        RequestError::Unknown(why) => format!("{if_unknown}: {why}"),
-    };
-    ApiError::of_write(error).with_message(text)
 }

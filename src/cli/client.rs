@@ -4,9 +4,9 @@ use super::cause::{Cause, MAY_HAVE_BEEN_APPLIED};
 use super::target::HTTP_SCHEME;
 use super::{Failure, identity};
 use crate::namesrv::operations::is_dry_run;
-use crate::node::client::{Connection, within};
+use crate::node::client::{Connection, settings_of, within};
 use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
-use crate::remoting::protocol::{ADDRESSES_ONLY, ReadMode, properties, remarks};
+use crate::remoting::protocol::{ADDRESSES_ONLY, ReadMode, remarks};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request, result};
 use crate::security::access::{explained, is_change};
@@ -171,16 +171,4 @@ impl Client {
     async fn fetch_settings(&mut self, command: &RemotingCommand) -> Result<Vec<(String, String)>, Failure> {
         Ok(settings_of(&self.must(command).await?))
     }
-}
-
-pub(super) fn settings_of(response: &RemotingCommand) -> Vec<(String, String)> {
-    String::from_utf8_lossy(&response.body).lines().filter_map(setting).collect()
-}
-
-/// Parses one line of a code 319 response. Java does not escape values, so a Windows path may contain invalid
-/// escape sequences.
-fn setting(line: &str) -> Option<(String, String)> {
-    let (key, raw) = line.split_once('=')?;
-    let parsed = properties::parse(line.as_bytes()).ok().and_then(|mut pairs| pairs.pop());
-    Some((key.to_owned(), parsed.map_or_else(|| raw.to_owned(), |(_, value)| value.to_string())))
 }

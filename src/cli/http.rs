@@ -4,18 +4,14 @@ use super::cause::{Cause, MAY_HAVE_BEEN_APPLIED};
 use super::client::Client;
 use super::target::{HTTP_SCHEME, Target};
 use super::{Failure, identity, output};
-use crate::admin::api::{ClusterView, StatusView};
-use crate::node::DIRECTORY_ID_KEY;
-use crate::node::client::http::{HttpResponse, collect, connect, request};
+use crate::admin::api::ClusterView;
+pub(crate) use crate::admin::locate::Located;
+use crate::admin::locate::{Locator, NotLocated};
+use crate::node::client::http::{Download, HttpResponse, collect, connect, request};
 use crate::node::client::within;
-use crate::node::config::{HTTP_ADDRESS_KEY, HTTP_PORT_DISTANCE, HTTP_PORT_KEY, NODE_ID_KEY};
 use crate::util::dns;
-use futures_util::future::select_ok;
-use http_body_util::BodyExt;
 use hyper::{Method, StatusCode};
 use serde::de::DeserializeOwned;
-use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -62,13 +58,6 @@ impl HttpResponse {
     }
 }
 
-/// A node whose HTTP port has been found.
-pub(crate) struct Located {
-    /// The HTTP address, as `host:port`.
-    pub(crate) http: String,
-    pub(crate) status: StatusView,
-}
-
 /// Finds the HTTP port for a [`Target`] address, and checks that it belongs to the same node.
 ///
 /// # Errors
@@ -77,92 +66,27 @@ pub(crate) async fn locate(address: &str, timeout: Duration) -> Result<Located, 
     if let Some(http) = address.strip_prefix(HTTP_SCHEME) {
         return status_at(http.to_owned(), timeout).await;
     }
-    let (host, port) = address
-        .rsplit_once(':')
-        .and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?)))
-        .ok_or_else(|| Failure::arguments(format!("'{address}' is not host:port")))?;
-    let default_http = format!("{host}:{}", port.saturating_add(HTTP_PORT_DISTANCE));
+    let locator = Locator::new(address, identity::get());
+    let locator = locator.ok_or_else(|| Failure::arguments(format!("'{address}' is not host:port")))?;
     let started = tokio::time::Instant::now();
     let shown = async { Client::connect(address, timeout).await?.addresses().await };
     match shown.await {
-        // Older releases do not escape values, which any client can set. Forged lines break the key order.
-        Ok(shown)
-            if shown.iter().any(|(key, _)| key == HTTP_PORT_KEY) && !shown.is_sorted_by(|a, b| a.0 < b.0) =>
-        {
-            Err(Failure::refused(format!(
+        Ok(shown) => locator.by_settings(shown, timeout).await.map_err(|error| match error {
+            NotLocated::Forged => Failure::refused(format!(
                 "the settings of {address} contain forged lines, so its HTTP address is unknown: pass it with --http"
-            )))
-        }
-        Ok(shown) => {
-            locate_from_settings(address, host, default_http, &shown.into_iter().collect(), timeout).await
-        }
-        // A node that is not ready refuses RocketMQ connections, but still serves HTTP.
-        Err(failure) if failure.cause != Some(Cause::WrongPort) => {
-            let left = || timeout.saturating_sub(started.elapsed());
-            match status_at(default_http, left()).await {
-                Ok(found) if may_serve_at(&found, port, left()).await => Ok(found),
-                _ => Err(failure.with(Some(Cause::PortClosed))),
+            )),
+            NotLocated::Foreign => {
+                Failure::refused(format!("{address} has no HTTP port: it is not a raft-namesrv node"))
             }
+            NotLocated::Unreachable(why) => Failure::refused(format!("cannot find the HTTP port of {address}: {why}"))
+                .with(Some(Cause::HttpPortNotFound)),
+        }),
+        Err(failure) if failure.cause != Some(Cause::WrongPort) => {
+            let found = locator.by_default(timeout.saturating_sub(started.elapsed())).await;
+            found.ok_or_else(|| failure.with(Some(Cause::PortClosed)))
         }
         Err(failure) => Err(failure),
     }
-}
-
-/// Returns whether the node at the assumed HTTP port can be the one with this RocketMQ port.
-async fn may_serve_at(found: &Located, port: u16, timeout: Duration) -> bool {
-    // A ready node may reject code 319 or plaintext.
-    let is_published =
-        found.status.client_address.as_ref().is_some_and(|at| at.ends_with(&format!(":{port}")));
-    if is_published || found.status.ready {
-        return is_published;
-    }
-    // Older releases do not tell their ports.
-    let settings: Value = api_at(&found.http, Method::GET, "/api/v1/settings", String::new(), timeout)
-        .await
-        .unwrap_or_default();
-    let own = |name: &str| {
-        let setting = settings["node"].as_array()?.iter().find(|setting| setting["name"] == name)?;
-        setting["value"].as_str()?.parse::<u16>().ok()
-    };
-    // Behind a port mapping, the node's own numbers say nothing.
-    own(HTTP_PORT_KEY) != port.checked_add(HTTP_PORT_DISTANCE) || own("listenPort") == Some(port)
-}
-
-/// Locates the HTTP port from a code 319 response. With container port mapping, the reported port may lead to
-/// another node or to none.
-async fn locate_from_settings(
-    address: &str,
-    host: &str,
-    default_http: String,
-    shown: &BTreeMap<String, String>,
-    timeout: Duration,
-) -> Result<Located, Failure> {
-    let Some(port) = shown.get(HTTP_PORT_KEY) else {
-        return Err(Failure::refused(format!("{address} has no HTTP port: it is not a raft-namesrv node")));
-    };
-    let advertised = shown.get(HTTP_ADDRESS_KEY).cloned();
-    let is_mapped = shown.get("listenPort").is_some_and(|port| format!("{host}:{port}") != address);
-    // Older releases report no IDs, so a guessed port could not be verified.
-    let ids = shown.get(NODE_ID_KEY).zip(shown.get(DIRECTORY_ID_KEY));
-    let guessed = Some(default_http).filter(|_| is_mapped && ids.is_some());
-    let candidates: BTreeSet<_> =
-        advertised.into_iter().chain([format!("{host}:{port}")]).chain(guessed).collect();
-    let attempts = candidates.iter().map(|http| {
-        Box::pin(async move {
-            let found = status_at(http.clone(), timeout).await.map_err(|failure| failure.message)?;
-            let answered = (&found.status.node_id.to_string(), &found.status.directory_id);
-            if ids.is_none_or(|ids| ids == answered) {
-                Ok(found)
-            } else {
-                Err(format!("another node responds at {http}"))
-            }
-        })
-    });
-    let found = select_ok(attempts).await.map(|(found, _)| found);
-    found.map_err(|why| {
-        Failure::refused(format!("cannot find the HTTP port of {address}: {why}"))
-            .with(Some(Cause::HttpPortNotFound))
-    })
 }
 
 /// Fetches the status of the node at an HTTP address.
@@ -279,20 +203,13 @@ pub(crate) async fn download(
 ) -> Result<(), Failure> {
     let http = http_address(address, timeout).await?;
     let failed = |why: String| Failure::refused(format!("{http}: {why}"));
-    let identity = identity::get();
-    let sent = async {
-        request(connect(&http, identity).await?, identity, &http, Method::GET, path, String::new()).await
-    };
-    dns::prefetch(&http).await;
-    let sent = within(timeout, sent).await;
-    let (mut response, _connection) = sent.map_err(|why| failed(why).with(Some(Cause::PortClosed)))?;
-    if response.status() != StatusCode::OK {
-        return Err(within(timeout, collect(response)).await.map_err(failed)?.failure(&http));
+    let begun = Download::begin(&http, identity::get(), path, timeout).await;
+    let mut download = begun.map_err(|why| failed(why).with(Some(Cause::PortClosed)))?;
+    if !download.is_ok() {
+        return Err(download.collect().await.map_err(failed)?.failure(&http));
     }
-    while let Some(frame) =
-        within(timeout, async { Ok(response.frame().await.transpose()?) }).await.map_err(failed)?
-    {
-        frame.data_ref().map_or(Ok(()), |bytes| on_chunk(bytes))?;
+    while let Some(bytes) = download.chunk().await.map_err(failed)? {
+        on_chunk(&bytes)?;
     }
     Ok(())
 }

@@ -4,7 +4,7 @@ use super::cause::Cause;
 use super::discovery::{Discovery, Members};
 use super::target::{HTTP_SCHEME, Target, combine_failures};
 use super::{Failure, http, output, output::Format, route, why};
-use crate::admin::watch::{PROGRESS_INTERVAL, WatchEvent};
+use crate::admin::watch::{Interruption, PROGRESS_INTERVAL, Subscription, WatchEvent};
 use hyper::StatusCode;
 use serde_json::Value;
 use std::convert::Infallible;
@@ -15,8 +15,6 @@ use std::time::Duration;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// How often the list of members is refreshed.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(30);
-/// Maximum length of an event line. The largest event is a route, which fits in a RocketMQ frame.
-const LINE_BYTES_MAX: usize = 2 * storage::limits::CLIENT_FRAME_BYTES_MAX;
 
 /// Flags of `watch`.
 #[derive(Debug, clap::Args)]
@@ -45,8 +43,8 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
 }
 
 async fn follow(args: &Args) -> Failure {
-    let mut watch =
-        Watch { args, from: args.from, cluster_id: None, route: None, connected: false, closed: false };
+    let subscription = Subscription::new(args.from, args.topic.clone());
+    let mut watch = Watch { args, subscription, route: None, connected: false, closed: false };
     let mut members = Members::default();
     loop {
         let mut failures = Vec::new();
@@ -67,7 +65,7 @@ async fn follow(args: &Args) -> Failure {
                 return failure;
             }
         }
-        if watch.cluster_id.is_none() {
+        if !watch.subscription.has_started() {
             // The given addresses come first, and the members would only repeat their failures.
             failures.truncate(args.target.addresses().len());
             return combine_failures(failures);
@@ -92,9 +90,7 @@ async fn discover(http: &str, target: &Target, members: &mut Members) {
 /// The state of a watch, which persists across connections.
 struct Watch<'a> {
     args: &'a Args,
-    from: Option<u64>,
-    /// Set once a node has responded.
-    cluster_id: Option<String>,
+    subscription: Subscription,
     /// The last route printed, to suppress the copy that each new connection sends.
     route: Option<Value>,
     /// Whether the last connection received its first event.
@@ -136,7 +132,7 @@ impl Watch<'_> {
         if self.closed || failure.cause == Some(Cause::WatchGap) {
             return Err(failure);
         }
-        if self.cluster_id.is_none() {
+        if !self.subscription.has_started() {
             failures.push(failure);
             return Ok(());
         }
@@ -153,52 +149,26 @@ impl Watch<'_> {
 
     /// Prints the events from one connection, and returns why it closed.
     async fn read(&mut self, address: &str) -> Failure {
-        let (path, timeout) = (self.path(), self.timeout());
+        let (path, timeout) = (self.subscription.resume(), self.timeout());
         let failed = |why: &str| Failure::refused(format!("{address}: {why}"));
-        let mut line = Vec::new();
         let on_chunk = |bytes: &[u8]| {
-            for part in bytes.split_inclusive(|byte| *byte == b'\n') {
-                line.extend_from_slice(part);
-                if line.len() > LINE_BYTES_MAX {
-                    return Err(failed(&format!("an event exceeds the limit of {LINE_BYTES_MAX} bytes")));
-                }
-                if line.ends_with(b"\n")
-                    && let Some(data) = std::mem::take(&mut line).strip_prefix(b"data: ")
-                {
-                    match serde_json::from_slice(data)
-                        .map_err(|e| failed(&format!("unexpected event: {e}")))?
-                    {
-                        WatchEvent::Compacted { message } => {
-                            return Err(failed(&message).with(Some(Cause::WatchGap)));
-                        }
-                        WatchEvent::Unavailable { message } => return Err(failed(&message)),
-                        event => self.handle(&event).inspect_err(|_| self.closed = true)?,
-                    }
+            self.subscription.receive(bytes);
+            loop {
+                match self.subscription.next_event() {
+                    Ok(None) => return Ok(()),
+                    Ok(Some(event)) => self.handle(&event).inspect_err(|_| self.closed = true)?,
+                    Err(Interruption::Gap(why)) => return Err(failed(&why).with(Some(Cause::WatchGap))),
+                    Err(Interruption::Lost(why)) => return Err(failed(&why)),
                 }
             }
-            Ok(())
         };
         let ended = http::download(address, &path, timeout, on_chunk).await;
         ended.err().unwrap_or_else(|| failed("the node closed the watch"))
     }
 
-    fn path(&self) -> String {
-        let from = self.from.map(|revision| revision.to_string());
-        let all = [("from", &from), ("clusterId", &self.cluster_id), ("topic", &self.args.topic)];
-        let given = all.into_iter().filter_map(|(name, value)| Some((name, value.as_ref()?)));
-        format!(
-            "/api/v1/watch?{}",
-            form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish()
-        )
-    }
-
     fn handle(&mut self, event: &WatchEvent) -> io::Result<()> {
-        self.from = event.resume_from().or(self.from);
         match event {
-            WatchEvent::Start { cluster_id, .. } => {
-                self.cluster_id = Some(cluster_id.clone());
-                self.connected = true;
-            }
+            WatchEvent::Start { .. } => self.connected = true,
             WatchEvent::Route { route, .. } if self.route.as_ref() != Some(route) => {
                 self.route = Some(route.clone())
             }

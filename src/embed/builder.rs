@@ -2,13 +2,17 @@
 
 use super::threads::Resources;
 use super::{Error, Node};
+use crate::node::backup_file;
 use crate::node::client::ClientCredentials;
 use crate::node::config::{
     Config, Flags, NODE_ID_KEY, POD_NAME_KEY, PropertiesFile, parse_listen, parse_replicated, settings,
 };
+use crate::node::data_directory::{LockedDirectory, REVISION_BUMP, plan_cluster};
 use crate::run::Launch;
+use raft::Member;
+use raft::util::on_thread;
 use std::fmt::{self, Display};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use storage::settings::{SettingKind, Settings};
 use tokio::runtime::Handle;
 
@@ -121,6 +125,30 @@ impl NodeBuilder {
     pub async fn start(self) -> Result<Node, Error> {
         let workers = Handle::current().metrics().num_workers();
         Node::spawn(self.prepare().await?, Resources { workers, ..Resources::default() }).await
+    }
+
+    /// Writes a new cluster with the contents of a backup into the data directory, which must be empty or missing.
+    /// This node is its only member, whatever [`NodeBuilder::members`] says. Start it, and [add](Node::add_member)
+    /// the others under ids that the old cluster never used. Do not restore them too: each would be a cluster of its own.
+    ///
+    /// The backup may come from [`Node::backup`] or from the command `backup`. Stop the old cluster first.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`]: the settings or the backup are invalid, or the directory is not empty.
+    /// [`Error::Failed`]: the disk has failed.
+    pub async fn restore(self, backup: impl AsRef<Path>) -> Result<Self, Error> {
+        let (config, file) = (self.config().map_err(Error::Invalid)?, backup.as_ref().to_owned());
+        let id = config.node.node_id;
+        let listed = config.node.members.iter().find(|member| member.id == id).cloned();
+        let member = listed.unwrap_or_else(|| Member { id, address: config.peer_listen.to_string() });
+        let restored = on_thread(move || {
+            let read = backup_file::read(&file);
+            let (_, table) =
+                read.map_err(|error| Error::Invalid(format!("cannot use {}: {error}", file.display())))?;
+            let cluster = plan_cluster(table, member, REVISION_BUMP).map_err(Error::Invalid)?;
+            Ok::<_, Error>(LockedDirectory::empty(&config.node.data)?.begin_cluster(cluster)?)
+        });
+        restored.await.map_err(|error| Error::Failed(error.to_string()))?.map(|_| self)
     }
 
     /// The same settings for another node.

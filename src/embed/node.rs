@@ -155,7 +155,7 @@ impl Node {
     /// [`Watch::require_leader`].
     #[must_use]
     pub fn watch(&self, revision: u64) -> Watch {
-        Watch::new(self.access.clone(), revision)
+        Watch::of_node(self.access.clone(), revision)
     }
 
     /// Waits until the node stops on its own, and returns why. A program should then drop it and start it

@@ -18,6 +18,30 @@ pub struct Route {
     /// The topic's entry in the KV namespace `ORDER_TOPIC_CONFIG`, if `orderMessageEnable` is set.
     #[serde(rename = "orderTopicConf")]
     pub order_config: Option<String>,
+    /// The addresses of the filter servers, by the address of their broker.
+    #[serde(rename = "filterServerTable", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub filter_servers: BTreeMap<String, Vec<String>>,
+    /// For a static topic, its logical queues by the name of the group that has them.
+    #[serde(rename = "topicQueueMappingByBroker", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub static_mappings: BTreeMap<String, StaticMapping>,
+}
+
+/// The logical queues of a static topic that one broker group has.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StaticMapping {
+    /// The group's own queue id, by logical queue id.
+    #[serde(rename = "currIdMap", default)]
+    pub queue_ids: BTreeMap<i32, i32>,
+    /// The number of logical queues in all groups together.
+    #[serde(rename = "totalQueues")]
+    pub total_queues: i32,
+    /// Rises with each remapping. If two groups claim a logical queue, the higher epoch has it.
+    pub epoch: i64,
+    /// The scope that names the logical broker, usually `__global__`.
+    pub scope: Option<String>,
+    /// RocketMQ's flag `dirty`, as the broker sent it.
+    pub dirty: bool,
 }
 
 /// A master and its slaves.
@@ -35,6 +59,9 @@ pub struct BrokerGroup {
     /// The group's zone, if any.
     #[serde(rename = "zoneName")]
     pub zone: Option<String>,
+    /// Whether a slave may act as the master while that is down.
+    #[serde(rename = "enableActingMaster", default)]
+    pub allows_acting_master: bool,
 }
 
 /// A topic's queues in one broker group.
@@ -52,6 +79,9 @@ pub struct Queues {
     pub write: i32,
     /// RocketMQ's permission bits.
     pub perm: i32,
+    /// RocketMQ's flags for unit topics.
+    #[serde(rename = "topicSysFlag", default)]
+    pub sys_flag: i32,
 }
 
 impl Route {

@@ -5,6 +5,7 @@ pub(crate) mod acknowledgments;
 mod added_settings;
 mod addresses;
 pub(crate) mod alert_key;
+pub(crate) mod backup_file;
 pub(crate) mod client;
 pub(crate) mod cluster_events;
 pub mod config;

@@ -1,11 +1,12 @@
 //! Turns the history into the events of an HTTP watch. A cursor holds neither a table nor a queue, so a slow
 //! client just falls behind.
 
+use super::changes::Event;
 use super::event::{START_OVER, WatchEvent};
 use super::feed::Feed;
 use crate::admin::api::{route_body, route_json};
 use crate::admin::history::{Handovers, RecordView, Subject};
-use storage::route_info::may_lack_topics;
+use storage::route_info::{AuditRecord, may_lack_topics};
 use storage::{Position, RouteInfo};
 use twox_hash::XxHash3_128;
 
@@ -19,6 +20,8 @@ const CHANGE_BYTES: usize = 160;
 pub(super) struct Cursor {
     pub(super) feed: Feed,
     topic: Option<String>,
+    /// Whether it sends [`WatchEvent::Events`].
+    pub(super) is_typed: bool,
     /// The topic and broker versions at which the route was last encoded, and the route's digest.
     route_versions: Option<(Option<Position>, Position)>,
     route_digest: Option<u128>,
@@ -26,7 +29,7 @@ pub(super) struct Cursor {
 
 impl Cursor {
     pub(super) fn new(revision: u64, topic: Option<String>) -> Self {
-        Self { feed: Feed { revision }, topic, route_versions: None, route_digest: None }
+        Self { feed: Feed { revision }, topic, is_typed: false, route_versions: None, route_digest: None }
     }
 
     /// Fails with a message for the client if the next records have been compacted.
@@ -49,17 +52,23 @@ impl Cursor {
         let (mut events, mut bytes) = (Vec::new(), 0);
         for (revision, of_revision) in self.feed.read(table) {
             let wanted = of_revision.iter().filter(|r| subject.as_ref().is_none_or(|s| s.concerns(&r.event)));
-            let handovers = Handovers::among(&of_revision);
-            let views = wanted.filter_map(|record| RecordView::in_table(table, record, &handovers));
-            let fits = |view: &RecordView| {
-                bytes += CHANGE_BYTES + 2 * view.what.len();
-                bytes <= REVISION_BYTES_MAX
-            };
-            let changes: Vec<RecordView> = views.take_while(fits).collect();
-            let cut = bytes > REVISION_BYTES_MAX;
-            if cut || !changes.is_empty() {
-                let incomplete = cut || may_lack_topics(&of_revision);
-                events.push(WatchEvent::Changes { revision, changes, incomplete });
+            if self.is_typed {
+                let all = wanted.filter_map(|record| serde_json::to_value(Event::of(record)?).ok());
+                let listed = list(all, |event| event.to_string().len(), &mut bytes, &of_revision);
+                events.extend(listed.map(|(events, incomplete)| WatchEvent::Events {
+                    revision,
+                    events,
+                    incomplete,
+                }));
+            } else {
+                let handovers = Handovers::among(&of_revision);
+                let all = wanted.filter_map(|record| RecordView::in_table(table, record, &handovers));
+                let listed = list(all, |view| CHANGE_BYTES + 2 * view.what.len(), &mut bytes, &of_revision);
+                events.extend(listed.map(|(changes, incomplete)| WatchEvent::Changes {
+                    revision,
+                    changes,
+                    incomplete,
+                }));
             }
             if bytes >= STEP_BYTES {
                 break;
@@ -86,6 +95,22 @@ impl Cursor {
             route: route_json(&body),
         })
     }
+}
+
+/// Returns as many of a revision's changes as fit, and whether there may be more. Adds their size to `bytes`.
+fn list<T>(
+    all: impl Iterator<Item = T>,
+    size: impl Fn(&T) -> usize,
+    bytes: &mut usize,
+    records: &[&AuditRecord],
+) -> Option<(Vec<T>, bool)> {
+    let fits = |change: &T| {
+        *bytes += size(change);
+        *bytes <= REVISION_BYTES_MAX
+    };
+    let listed: Vec<T> = all.take_while(fits).collect();
+    let is_cut = *bytes > REVISION_BYTES_MAX;
+    (is_cut || !listed.is_empty()).then(|| (listed, is_cut || may_lack_topics(records)))
 }
 
 #[cfg(test)]

@@ -15,6 +15,8 @@ pub(crate) enum WatchEvent {
     Start { revision: u64, node: u64, cluster_id: String },
     /// The changes in one revision. If `incomplete` is set, some may be missing from the list.
     Changes { revision: u64, changes: Vec<RecordView>, incomplete: bool },
+    /// In place of `Changes`, for a Rust client. Each is an encoded [`Event`](super::Event).
+    Events { revision: u64, events: Vec<Value>, incomplete: bool },
     /// The route of the watched topic as clients receive it; null if there is none.
     Route { revision: u64, topic: String, route: Value },
     /// Nothing more happened up to this revision.
@@ -31,6 +33,7 @@ impl WatchEvent {
         match self {
             Self::Start { revision, .. }
             | Self::Changes { revision, .. }
+            | Self::Events { revision, .. }
             | Self::Route { revision, .. }
             | Self::Progress { revision } => Some(*revision),
             Self::Compacted { .. } | Self::Unavailable { .. } => None,

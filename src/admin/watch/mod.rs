@@ -1,13 +1,17 @@
 //! `GET /api/v1/watch`: streams changes as server-sent events. They come from the replicated history, so a
 //! client can resume on any node, even after a restart.
 
+mod changes;
 mod cursor;
 mod event;
 mod feed;
+mod subscription;
 
+pub use changes::{Changes, Event};
 use event::START_OVER;
 pub(crate) use event::WatchEvent;
 pub(crate) use feed::Feed;
+pub(crate) use subscription::{Interruption, Subscription};
 
 use super::error::ApiError;
 use super::slots::HandlerGuard;
@@ -56,6 +60,8 @@ struct WatchQuery {
     /// The cluster that `from` refers to.
     cluster_id: Option<String>,
     topic: Option<String>,
+    #[serde(default)]
+    typed: bool,
 }
 
 async fn open(
@@ -101,7 +107,8 @@ async fn begin(node: &Node, query: WatchQuery) -> Result<(Cursor, WatchEvent), A
     let now = table.revision().map_or(0, |id| id.index);
     let cluster_id = format!("{:032x}", status.cluster_id.unwrap_or_default());
     let revision = query.from.unwrap_or(now);
-    let cursor = Cursor::new(revision, query.topic);
+    let mut cursor = Cursor::new(revision, query.topic);
+    cursor.is_typed = query.typed;
     if cursor.feed.is_from_another_history(&table) || query.cluster_id.is_some_and(|id| id != cluster_id) {
         let why = format!(
             "the cluster was restored or replaced, or has not reached revision {revision} (it is at {now}); {START_OVER}"

@@ -1,7 +1,8 @@
 //! The requests that show what a broker stores, and their replies.
 
 use crate::cli::Failure;
-use crate::cli::client::{Client, settings_of};
+use crate::cli::client::Client;
+use crate::node::client::settings_of;
 use crate::remoting::protocol::body::each_entry;
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::result;

@@ -5,20 +5,18 @@ use super::report::Report;
 use crate::admin::backup_schedule::ScheduleReport;
 use crate::cli::output::{self, Format};
 use crate::cli::{Failure, arguments, http, stop_signal, target::Target, why};
+use crate::node::backup_file::{self, PartialBackup};
 use clap::Subcommand;
 use hyper::{Method, StatusCode};
 use indicatif::{HumanBytes, ProgressBar};
-use std::fs::{self, File};
-use std::io::{self, BufReader, Write};
+use std::fs;
+use std::io::{self, Write};
 use std::num::NonZeroUsize;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::Duration;
 use storage::RouteInfo;
-use storage::backup::{self, BACKUP_FORMAT, BackupError, BackupHead};
-use storage::files::{Files, SystemFiles};
-use storage::runtime::{Runtime, SystemRuntime};
+use storage::backup::{BACKUP_FORMAT, BackupHead};
 
 /// Timeout for each chunk of the response. A busy node hashes large tables before it sends them.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
@@ -143,13 +141,9 @@ async fn report_to_cluster(args: &Args, stored: bool) {
 
 /// Reads and verifies a backup. Returns its summary and its tables.
 pub(super) fn open(file: &Path) -> Result<(Report, RouteInfo), Failure> {
-    let read =
-        read(file).map_err(|error| Failure::refused(format!("cannot use {}: {error}", file.display())));
+    let read = backup_file::read(file)
+        .map_err(|error| Failure::refused(format!("cannot use {}: {error}", file.display())));
     read.map(|(head, table)| (describe(file, &head, &table), table))
-}
-
-fn read(file: &Path) -> Result<(BackupHead, RouteInfo), BackupError> {
-    backup::read(BufReader::new(File::open(file)?))
 }
 
 fn describe(file: &Path, head: &BackupHead, table: &RouteInfo) -> Report {
@@ -169,23 +163,8 @@ fn describe(file: &Path, head: &BackupHead, table: &RouteInfo) -> Report {
     report
 }
 
-/// A temporary file next to the destination. It is removed on drop unless it has been renamed.
-struct Download(PathBuf);
-
-impl Drop for Download {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.0);
-    }
-}
-
 async fn save_as(file: &Path, args: &Args) -> Result<Report, Failure> {
-    // A rename would replace a device or a link, such as /dev/stdout, instead of writing to it.
-    if file.as_os_str() == "-" || fs::symlink_metadata(file).is_ok_and(|found| !found.is_file()) {
-        return Err(Failure::arguments(format!(
-            "{} is not a regular file; choose a regular file for the backup",
-            file.display()
-        )));
-    }
+    backup_file::check_destination(file).map_err(Failure::arguments)?;
     let (head, table) = save(file, |_| file.to_owned(), args).await?;
     Ok(describe(file, &head, &table))
 }
@@ -206,25 +185,21 @@ async fn save(
     args: &Args,
 ) -> Result<(BackupHead, RouteInfo), Failure> {
     let unwritable = |error: io::Error| Failure::refused(format!("cannot write {}: {error}", stem.display()));
-    let download = Download(stem.with_added_extension(format!("{:x}.part", SystemRuntime.random_u64())));
-    // A backup contains the users' secrets.
-    let out =
-        File::options().append(true).create_new(true).mode(0o600).open(&download.0).map_err(unwritable)?;
+    let download = PartialBackup::create(stem).map_err(unwritable)?;
     let path = format!("/api/v1/backup?stale={}", args.stale);
     let timeout = args.target.timeout_or(CHUNK_TIMEOUT);
     let fetch = async |address: &str| {
-        out.set_len(0).map_err(unwritable)?;
+        download.file.set_len(0).map_err(unwritable)?;
         let progress = ProgressBar::new_spinner();
         let on_chunk = |bytes: &[u8]| {
             progress.inc(bytes.len() as u64);
             progress.set_message(format!("{} from {address}", HumanBytes(progress.position())));
-            (&out).write_all(bytes).map_err(unwritable)
+            (&download.file).write_all(bytes).map_err(unwritable)
         };
         http::download(address, &path, timeout, on_chunk).await?;
-        read(&download.0).map_err(|error| Failure::refused(format!("invalid backup from {address}: {error}")))
+        download.verify().map_err(|error| Failure::refused(format!("invalid backup from {address}: {error}")))
     };
     let (head, table) = args.target.first(fetch).await?;
-    out.sync_all().and_then(|()| fs::rename(&download.0, destination(&head))).map_err(unwritable)?;
-    stem.parent().map_or(Ok(()), |dir| SystemFiles.sync_dir(dir)).map_err(unwritable)?;
+    download.store(&destination(&head)).map_err(unwritable)?;
     Ok((head, table))
 }

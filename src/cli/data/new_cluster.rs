@@ -3,16 +3,13 @@
 use super::report::Report;
 use crate::cli::Failure;
 use crate::cli::output::shell_word;
-use crate::node::data_directory::LockedDirectory;
+use crate::node::data_directory::{LockedDirectory, REVISION_BUMP, plan_cluster};
 use crate::util::paths;
 use raft::{Member, NewCluster};
 use rustix::fs::Mode;
 use std::path::PathBuf;
+use storage::RouteInfo;
 use storage::directory::TOKENS_FILE;
-use storage::{LogId, RouteInfo};
-
-/// The highest initial revision: half of the integer range that JSON parsers represent exactly.
-const REVISION_MAX: u64 = 1 << 52;
 
 /// Flags shared by `restore` and `recover`.
 #[derive(Debug, clap::Args)]
@@ -21,7 +18,7 @@ pub(super) struct NewClusterArgs {
     #[arg(long, value_name = "DIR")]
     pub(super) data: PathBuf,
     /// Add this to the revision, so that it exceeds any that clients saw in the old cluster
-    #[arg(long, value_name = "N", default_value_t = 1_000_000_000, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "N", default_value_t = REVISION_BUMP, value_parser = clap::value_parser!(u64).range(1..))]
     bump_revision: u64,
     /// Print one JSON document
     #[arg(long)]
@@ -36,16 +33,11 @@ impl NewClusterArgs {
         member: Member,
         report: &mut Report,
     ) -> Result<NewCluster, Failure> {
-        let old = table.revision().unwrap_or_default();
-        let index = old.index.saturating_add(self.bump_revision);
-        if index > REVISION_MAX {
-            return Err(Failure::arguments(format!(
-                "the new revision exceeds {REVISION_MAX}; lower --bump-revision"
-            )));
-        }
-        report.add("newMember", format!("{}={}", member.id, member.address));
-        report.add("newRevision", index);
-        Ok(NewCluster { table, revision: LogId { term: old.term.saturating_add(1), index }, member })
+        let cluster = plan_cluster(table, member, self.bump_revision)
+            .map_err(|why| Failure::arguments(format!("{why}; lower --bump-revision")))?;
+        report.add("newMember", format!("{}={}", cluster.member.id, cluster.member.address));
+        report.add("newRevision", cluster.revision.index);
+        Ok(cluster)
     }
 
     /// Writes the new cluster, adds the next steps to the report, and returns the cluster ID.

@@ -20,7 +20,7 @@ const IDLE_MAX: usize = 8;
 
 pub(super) struct Failover {
     pub(super) addresses: Vec<String>,
-    identity: Identity,
+    pub(super) identity: Identity,
     current: Mutex<Current>,
 }
 
@@ -85,6 +85,15 @@ impl Failover {
         }
         self.current.lock().next_search = Some(Instant::now() + begun.elapsed());
         Ok(reply)
+    }
+
+    /// Asks one node, once.
+    pub(super) async fn ask(
+        &self,
+        index: usize,
+        command: &RemotingCommand,
+    ) -> Result<RemotingCommand, Error> {
+        Ok(self.attempt(index, None, None, command).await?.0)
     }
 
     async fn attempt(

@@ -1,6 +1,7 @@
 //! A typed client for the RocketMQ port.
 
 mod failover;
+mod watch;
 
 use super::node::POLL_INTERVAL;
 use super::{BrokerGroup, Error, Route, nameservers};
@@ -38,7 +39,7 @@ pub struct Client {
 pub struct Answer<T> {
     /// What was read.
     pub value: T,
-    /// The revision that it was read at. A [watch](crate::Node::watch) from there has every later change.
+    /// The revision that it was read at. A [watch](Client::watch) from there has every later change.
     pub revision: u64,
     /// Whether it may be out of date: each node that the client reached has no leader, or lags.
     pub stale: bool,
@@ -122,6 +123,7 @@ impl Client {
                 cluster: group.cluster.into(),
                 addresses: group.addresses.into_iter().map(|(id, address)| (id, address.into())).collect(),
                 zone: group.zone.map(Into::into),
+                allows_acting_master: group.acting_master,
             });
             Ok(groups.collect())
         };

@@ -1,15 +1,17 @@
 //! An HTTP client for the nodes' API, with one connection per request.
 
-use super::{Error, Identity};
+use super::{Error, Identity, within};
 use crate::limits::HTTP_RESPONSE_BYTES_MAX;
 use crate::remoting::error_code::{ErrorCode, HTTP_HEADER};
 use crate::security::access::needs_token;
 use crate::security::credentials::tls;
+use crate::util::dns;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use raft::BoxedStream;
+use std::time::Duration;
 use tokio_util::task::AbortOnDropHandle;
 
 /// An HTTP response whose body has been read in full.
@@ -71,6 +73,47 @@ pub(crate) async fn collect(response: Response<Incoming>) -> Result<HttpResponse
         response.headers().get(HTTP_HEADER).and_then(|code| ErrorCode::decode(code.to_str().ok()?));
     let bytes = Limited::new(response.into_body(), HTTP_RESPONSE_BYTES_MAX).collect().await?.to_bytes();
     Ok(HttpResponse { status, error_code, body: String::from_utf8_lossy(&bytes).into_owned() })
+}
+
+/// A response of any length, which is read in chunks.
+pub(crate) struct Download {
+    response: Response<Incoming>,
+    _connection: AbortOnDropHandle<hyper::Result<()>>,
+    /// For each step.
+    timeout: Duration,
+}
+
+impl Download {
+    /// Sends a GET request to `host:port`, and waits for the head of its response.
+    pub(crate) async fn begin(
+        address: &str,
+        identity: &Identity,
+        path: &str,
+        timeout: Duration,
+    ) -> Result<Self, String> {
+        let sent = async {
+            request(connect(address, identity).await?, identity, address, Method::GET, path, String::new())
+                .await
+        };
+        dns::prefetch(address).await;
+        let (response, _connection) = within(timeout, sent).await?;
+        Ok(Self { response, _connection, timeout })
+    }
+
+    pub(crate) fn is_ok(&self) -> bool {
+        self.response.status() == StatusCode::OK
+    }
+
+    /// Reads the entire response.
+    pub(crate) async fn collect(self) -> Result<HttpResponse, String> {
+        within(self.timeout, collect(self.response)).await
+    }
+
+    /// Returns `None` at the end of a complete body.
+    pub(crate) async fn chunk(&mut self) -> Result<Option<Bytes>, String> {
+        let frame = within(self.timeout, async { Ok(self.response.frame().await.transpose()?) }).await?;
+        Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
+    }
 }
 
 #[cfg(test)]

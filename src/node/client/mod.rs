@@ -4,10 +4,12 @@ pub(crate) mod broker;
 pub(crate) mod http;
 mod identity;
 mod rocketmq;
+mod settings;
 
 pub use identity::ClientCredentials;
 pub(crate) use identity::{Identity, read_secrets};
 pub(crate) use rocketmq::Connection;
+pub(crate) use settings::settings_of;
 
 use std::time::Duration;
 

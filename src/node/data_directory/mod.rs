@@ -13,6 +13,7 @@ mod raft_directory;
 pub(crate) use inspection::{Inspection, LockedDirectory};
 
 pub(crate) use access::give_to_owner_of;
+pub(crate) use new_cluster::{REVISION_BUMP, plan_cluster};
 pub(crate) use own_files::ADOPTED_FILE;
 
 use crate::node::RunError;

@@ -11,8 +11,8 @@ use super::marked_snapshots::MarkedSnapshots;
 use super::own_files::{Kind, OLD_FILES_PREFIX};
 use crate::node::RunError;
 use crate::util::paths;
-use raft::NewCluster;
-use std::os::unix::fs::{MetadataExt, chown};
+use raft::{Member, NewCluster};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
@@ -24,9 +24,25 @@ use storage::log::LogOptions;
 use storage::marker::MARKER_FILE;
 use storage::runtime::{Runtime, SystemRuntime};
 use storage::snapshots::{SledSnapshots, Snapshots};
+use storage::{LogId, RouteInfo};
 
 /// The files that belong to a cluster, in the order they are moved out.
 const CLUSTER_FILES: [&str; 3] = [MARKER_FILE, LOG_DIR, SNAPSHOTS_DIR];
+
+/// By default, a new cluster's revision is this much higher, so that it exceeds any that clients saw in the old one.
+pub(crate) const REVISION_BUMP: u64 = 1_000_000_000;
+/// The highest initial revision: half of the integer range that JSON parsers represent exactly.
+const REVISION_MAX: u64 = 1 << 52;
+
+/// Plans a cluster whose revision is `bump` above that of the tables.
+pub(crate) fn plan_cluster(table: RouteInfo, member: Member, bump: u64) -> Result<NewCluster, String> {
+    let old = table.revision().unwrap_or_default();
+    let index = old.index.saturating_add(bump);
+    if index > REVISION_MAX {
+        return Err(format!("the new revision exceeds {REVISION_MAX}"));
+    }
+    Ok(NewCluster { table, revision: LogId { term: old.term.saturating_add(1), index }, member })
+}
 
 impl LockedDirectory {
     /// Locks an empty directory, creating it if necessary.
@@ -116,7 +132,10 @@ impl LockedDirectory {
         if staging.exists() {
             fs::remove_dir_all(&staging)?;
         }
+        // The tables have the users' secrets, and a program that embeds a node keeps its own umask.
+        fs::DirBuilder::new().mode(0o700).create(&staging)?;
         let cluster_id = write(&staging, cluster)?;
+        access::keep_private(&staging);
         let mut created = vec![staging, self.path.join(LOCK_FILE)];
         let mut model = self.path.join(MARKER_FILE);
         if model.exists() {
@@ -183,8 +202,6 @@ fn failed(path: &Path, error: &io::Error) -> RunError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raft::Member;
-    use storage::{LogId, RouteInfo};
 
     fn cluster(index: u64) -> NewCluster {
         let member = Member { id: 1, address: "a:1".into() };

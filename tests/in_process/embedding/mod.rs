@@ -1,8 +1,10 @@
 //! Tests the embedding API through its public interface.
 
+mod client_watch;
 mod faults;
 mod host;
 mod manual;
+mod operations;
 mod simulated_broker;
 mod typed_client;
 mod watch;
@@ -62,6 +64,35 @@ async fn routes_and_changes_are_typed() {
     await_event(&mut watch, |event| matches!(event, Event::BrokerRemoved { id: 0, .. })).await;
     node.shutdown().await.unwrap();
     assert_eq!(watch.recv().await, Err(Error::Stopped));
+}
+
+#[tokio::test]
+async fn route_has_all_that_a_client_gets() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = alone(on_free_ports(dir.path())).await;
+    let body = serde_json::json!({"filterServerList": ["10.0.0.9:1"], "topicConfigSerializeWrapper": {
+        "topicConfigTable": {"t": {"topicName": "t", "topicSysFlag": 1}, "u": {"topicName": "u"}},
+        "topicQueueMappingInfoMap": {"t": {"bname": "b", "topic": "t", "currIdMap": {"2": 0}, "totalQueues": 4, "epoch": 7}},
+    }});
+    let broker = Broker::new("b", 0);
+    let mut client = Client::connect(node.address()).await;
+    client.done(&broker.register_with(body.to_string().into()).with("enableActingMaster", "true")).await;
+
+    let route = node.route("t").await.unwrap().unwrap();
+    assert_eq!(route.filter_servers[&*broker.address], ["10.0.0.9:1"]);
+    assert_eq!((route.static_mappings["b"].queue_ids[&2], route.static_mappings["b"].epoch), (0, 7));
+    let listed = raft_namesrv::Client::new(node.address()).unwrap().brokers().await.unwrap().value;
+    assert!(listed == route.brokers && listed[0].allows_acting_master, "{listed:?}");
+
+    let mut sent = client.route("t").await.unwrap();
+    // They repeat the topic and the key of the mapping.
+    let mapping = sent["topicQueueMappingByBroker"]["b"].as_object_mut().unwrap();
+    mapping.retain(|key, _| key != "topic" && key != "bname");
+    let mut kept = serde_json::to_value(&route).unwrap();
+    for object in ["", "/brokerDatas/0"] {
+        kept.pointer_mut(object).unwrap().as_object_mut().unwrap().retain(|_, value| !value.is_null());
+    }
+    assert_eq!(kept, sent);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

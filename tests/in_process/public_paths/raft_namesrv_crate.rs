@@ -396,16 +396,22 @@ mod wire_json {
 mod embedding {
     use raft_namesrv::{
         Answer, BrokerGroup, Changes, Client, ClientCredentials, Error, Event, LocalCluster, Node,
-        NodeBuilder, Queues, Route, SimulatedBroker, SimulatedBrokerBuilder, Status, Watch,
+        NodeBuilder, Queues, Route, SimulatedBroker, SimulatedBrokerBuilder, StaticMapping, Status, Watch,
     };
 
     fields!(Answer<()>: value, revision);
-    items!(Client: linearizable, route, topics, brokers, get_kv, list_kv, put_kv, delete_kv);
+    items!(Client: linearizable, route, topics, brokers, get_kv, list_kv, put_kv, delete_kv, watch);
     call!(Client::new, &str);
     call!(Client::with_credentials, &str, _);
     items!(LocalCluster: start, namesrv_addr, node, nodes, ready, leader, stop, restart, kill, heal, add_node, shutdown);
     items!(Node: id, address, peer_address, http_address, is_ready, is_leader, leader, leader_changed, ready,
-        revision, status, route, watch, failed, shutdown);
+        revision, status, route, watch, failed, shutdown, transfer_leadership, remove_member);
+    call!(Node::add_member, _, _, &str);
+    call!(Node::replace_member, _, _, _, &str);
+    call!(Node::backup, _, &str);
+    call!(NodeBuilder::restore, _, &str);
+    fields!(Route: brokers, queues, order_config, filter_servers, static_mappings);
+    fields!(StaticMapping: queue_ids, total_queues, epoch, scope, dirty);
     items!(SimulatedBroker: builder, address, set_topic, unregister);
     items!(SimulatedBrokerBuilder: topic, cluster, id, credentials);
     items!(Watch: recv, require_leader);

@@ -2,6 +2,7 @@
 
 mod adoption;
 mod client_port;
+mod embedded;
 mod identity;
 mod maintenance;
 mod member_addresses;

@@ -217,6 +217,7 @@ fn history(api: &mut Api, node: &Node) {
         api.get(node, &format!("changes?sections={section}"));
     }
     api.watch(node, "from=0&topic=orders", "route", || ());
+    api.watch(node, "from=0&typed=true", "events", || ());
     api.watch(node, "from=0", "progress", || ());
 }
 

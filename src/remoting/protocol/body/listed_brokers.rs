@@ -29,6 +29,7 @@ pub(crate) struct ListedGroup {
     pub(crate) cluster: Name,
     pub(crate) addresses: Vec<(i64, Name)>,
     pub(crate) zone: Option<Name>,
+    pub(crate) acting_master: bool,
 }
 
 pub(crate) fn read_groups(body: &str) -> Result<Vec<ListedGroup>, &'static str> {
@@ -44,11 +45,12 @@ pub(crate) fn read_groups(body: &str) -> Result<Vec<ListedGroup>, &'static str> 
 }
 
 fn read_group(reader: &mut Reader<'_>, broker: &str) -> Result<ListedGroup, &'static str> {
-    let (mut cluster, mut zone) = (None, None);
+    let (mut cluster, mut zone, mut acting_master) = (None, None, false);
     let mut addresses = Vec::new();
     each_entry(reader, |key, reader| match key {
         "cluster" => reader.text().map(|text| cluster = text),
         "zoneName" => reader.text().map(|text| zone = text.map(Name::from)),
+        "enableActingMaster" => reader.text().map(|text| acting_master = text.as_deref() == Some("true")),
         "brokerAddrs" => each_entry(reader, |id, reader| {
             let id = id.parse().map_err(|_| "a broker id is not a number")?;
             reader.text().map(|text| addresses.extend(text.map(|text| (id, Name::from(text)))))
@@ -56,7 +58,7 @@ fn read_group(reader: &mut Reader<'_>, broker: &str) -> Result<ListedGroup, &'st
         _ => reader.skip(),
     })?;
     let cluster = cluster.ok_or("a broker name has no cluster")?.into();
-    Ok(ListedGroup { broker: broker.into(), cluster, addresses, zone })
+    Ok(ListedGroup { broker: broker.into(), cluster, addresses, zone, acting_master })
 }
 
 /// Calls `read` for each entry of an object. It must consume the value.

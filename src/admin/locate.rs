@@ -1,0 +1,123 @@
+//! Finds a node's HTTP port from its RocketMQ address, and checks that both belong to the same node.
+
+use super::api::StatusView;
+use crate::node::DIRECTORY_ID_KEY;
+use crate::node::client::http::Download;
+use crate::node::client::{Identity, within};
+use crate::node::config::{HTTP_ADDRESS_KEY, HTTP_PORT_DISTANCE, HTTP_PORT_KEY, NODE_ID_KEY};
+use crate::util::dns;
+use futures_util::future::select_ok;
+use hyper::StatusCode;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// A node whose HTTP port has been found.
+pub(crate) struct Located {
+    /// The HTTP address, as `host:port`.
+    pub(crate) http: String,
+    pub(crate) status: StatusView,
+}
+
+/// Why a server's settings have not led to its HTTP port.
+pub(crate) enum NotLocated {
+    /// They contain lines that a client has forged.
+    Forged,
+    /// It is not a node of ours.
+    Foreign,
+    Unreachable(String),
+}
+
+/// Looks for the HTTP port that belongs to one RocketMQ address.
+pub(crate) struct Locator<'a> {
+    address: &'a str,
+    host: &'a str,
+    port: u16,
+    identity: &'a Identity,
+}
+
+impl<'a> Locator<'a> {
+    /// Returns `None` unless the address is `host:port`.
+    pub(crate) fn new(address: &'a str, identity: &'a Identity) -> Option<Self> {
+        let (host, port) = address.rsplit_once(':')?;
+        Some(Self { address, host, port: port.parse().ok()?, identity })
+    }
+
+    /// Uses the node's reply to code 319. With container port mapping, the reported port may lead to another node or
+    /// to none.
+    pub(crate) async fn by_settings(
+        &self,
+        shown: Vec<(String, String)>,
+        timeout: Duration,
+    ) -> Result<Located, NotLocated> {
+        let is_sorted = shown.is_sorted_by(|a, b| a.0 < b.0);
+        let (host, shown) = (self.host, shown.into_iter().collect::<BTreeMap<_, _>>());
+        let port = shown.get(HTTP_PORT_KEY).ok_or(NotLocated::Foreign)?;
+        // Older releases do not escape values, which any client can set. Forged lines break the key order.
+        if !is_sorted {
+            return Err(NotLocated::Forged);
+        }
+        let advertised = shown.get(HTTP_ADDRESS_KEY).cloned();
+        let is_mapped = shown.get("listenPort").is_some_and(|port| format!("{host}:{port}") != self.address);
+        // Older releases report no IDs, so a guessed port could not be verified.
+        let ids = shown.get(NODE_ID_KEY).zip(shown.get(DIRECTORY_ID_KEY));
+        let guessed = Some(self.default_http()).filter(|_| is_mapped && ids.is_some());
+        let candidates: BTreeSet<_> =
+            advertised.into_iter().chain([format!("{host}:{port}")]).chain(guessed).collect();
+        let mut attempts = Vec::new();
+        for http in candidates {
+            attempts.push(Box::pin(async move {
+                let status: StatusView = self.get(&http, "/api/v1/status", timeout).await?;
+                if ids.is_some_and(|ids| ids != (&status.node_id.to_string(), &status.directory_id)) {
+                    return Err(format!("another node responds at {http}"));
+                }
+                Ok(Located { http, status })
+            }));
+        }
+        select_ok(attempts).await.map(|(found, _)| found).map_err(NotLocated::Unreachable)
+    }
+
+    /// Tries the default port. A node that is not ready refuses RocketMQ connections, but still serves HTTP, and a
+    /// ready one may reject code 319 or plaintext.
+    pub(crate) async fn by_default(&self, timeout: Duration) -> Option<Located> {
+        let (started, http) = (Instant::now(), self.default_http());
+        let found = Located { status: self.get(&http, "/api/v1/status", timeout).await.ok()?, http };
+        self.may_be(&found, timeout.saturating_sub(started.elapsed())).await.then_some(found)
+    }
+
+    /// Returns whether the node at the assumed HTTP port can be the one with this RocketMQ port.
+    async fn may_be(&self, found: &Located, timeout: Duration) -> bool {
+        let port = self.port;
+        let is_published =
+            found.status.client_address.as_ref().is_some_and(|at| at.ends_with(&format!(":{port}")));
+        if is_published || found.status.ready {
+            return is_published;
+        }
+        // Older releases do not tell their ports.
+        let settings: Value = self.get(&found.http, "/api/v1/settings", timeout).await.unwrap_or_default();
+        let own = |name: &str| {
+            let setting = settings["node"].as_array()?.iter().find(|setting| setting["name"] == name)?;
+            setting["value"].as_str()?.parse::<u16>().ok()
+        };
+        // Behind a port mapping, the node's own numbers say nothing.
+        own(HTTP_PORT_KEY) != port.checked_add(HTTP_PORT_DISTANCE) || own("listenPort") == Some(port)
+    }
+
+    fn default_http(&self) -> String {
+        format!("{}:{}", self.host, self.port.saturating_add(HTTP_PORT_DISTANCE))
+    }
+
+    async fn get<T: DeserializeOwned>(&self, http: &str, path: &str, timeout: Duration) -> Result<T, String> {
+        dns::prefetch(http).await;
+        let exchange =
+            async { Ok(Download::begin(http, self.identity, path, timeout).await?.collect().await?) };
+        let response = within(timeout, exchange).await.map_err(|why| format!("{http}: {why}"))?;
+        if response.status != StatusCode::OK {
+            return Err(response.describe(http));
+        }
+        serde_json::from_str(&response.body)
+            .map_err(|error| format!("{http}: unexpected response to {path}: {error}"))
+    }
+}

@@ -7,10 +7,12 @@ use crate::invariants::topics;
 use crate::wall_clock::SKEW_MAX_MS;
 use raft_namesrv::test_kit;
 use std::time::Duration;
-use storage::command::Name;
+use storage::command::{HEARTBEAT_TIMEOUT_DEFAULT_MS, Name};
 
 /// The alert about a refused plain master lasts 90 s. A refusal must end before the broker expires, after 120 s.
 const QUIET_WITHIN: Duration = Duration::from_secs(100);
+/// Replicas register with the default timeout.
+const REPLICA_TIMEOUT: Duration = Duration::from_millis(HEARTBEAT_TIMEOUT_DEFAULT_MS);
 /// For the alerts that last minutes by design.
 const FORGOTTEN_WITHIN: Duration = Duration::from_secs(130);
 /// Long enough for two registrations on each connection.
@@ -31,6 +33,13 @@ impl World {
             self.await_groups("before the slaves stop")?;
             self.groups.kill_slaves(group);
         }
+        if self.check_no_replaced_replica().is_err() {
+            self.await_check(
+                "before the quiet phase",
+                REPLICA_TIMEOUT + limit,
+                Self::check_no_replaced_replica,
+            )?;
+        }
         self.record.lock().noise.listen(self.now);
         self.await_progress("after all brokers returned", limit)?;
         self.await_quiet(without_slaves.as_ref(), silent_for, true)?;
@@ -41,6 +50,19 @@ impl World {
         // gone on correcting its clock for a few seconds.
         self.record.lock().wall_clock.advance(Duration::from_millis(3_600_000 + SKEW_MAX_MS));
         self.await_quiet(without_slaves.as_ref(), silent_for, false)
+    }
+
+    /// A replica that is gone for good stays in the routes until its timeout if no node has trusted its close, and a new
+    /// leader may grant it that timeout again.
+    fn check_no_replaced_replica(&self) -> Result<(), String> {
+        let table = self.table();
+        let mut replicas = table.live_brokers().filter(|(_, live)| self.groups.names.contains(&live.broker));
+        let is_gone =
+            |address: &Name| !self.groups.current().any(|replica| replica.shared.address == *address);
+        let gone = replicas.find(|(key, _)| is_gone(&key.address));
+        gone.map_or(Ok(()), |(key, _)| {
+            Err(format!("the replaced replica {} is still registered", key.address))
+        })
     }
 
     fn end_all_causes(&mut self) {

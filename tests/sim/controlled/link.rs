@@ -57,7 +57,10 @@ impl Shared {
             }
             let connecting =
                 self.network.connect(self.host_id, self.clock, &address, Some(REGISTRATION_TIMEOUT));
-            if let Ok(Ok(stream)) = timeout(REQUEST_TIMEOUT, connecting).await {
+            let connected = timeout(REQUEST_TIMEOUT, connecting).await;
+            // A proxy that stops also ends the attempts that are under way.
+            let has_proxy = self.clock.now() >= self.state().process.refused_until;
+            if let (Ok(Ok(stream)), true) = (connected, has_proxy) {
                 let (sender, orders) = mpsc::unbounded_channel();
                 self.state().links().insert(node, sender);
                 let now = self.clock.now();

@@ -240,6 +240,10 @@ impl<'a> Session<'a> {
             RequestKind::Query => identity.query(client, *self.state.version.lock().unwrap()),
             RequestKind::Heartbeat => identity.heartbeat(client),
         };
+        if matches!(kind, RequestKind::Registration(..)) {
+            let at_node = (identity.key.clone(), self.connection.node);
+            self.state.record.lock().dead.unanswered.insert(at_node, self.state.clock.now());
+        }
         self.in_flight.insert(request.opaque, InFlight { at: self.state.clock.now(), broker, kind });
         client.send(&request).await
     }
@@ -291,6 +295,7 @@ impl<'a> Session<'a> {
         let mut observed = self.state.record.lock();
         if sent.is_registration() {
             self.answered[sent.broker] = Some(now);
+            observed.dead.unanswered.remove(&(key.clone(), node));
             observed.noise.answered(now, &key.address, response);
             observed.log(now, || {
                 format!(

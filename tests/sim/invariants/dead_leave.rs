@@ -22,6 +22,8 @@ use storage::route_info::BrokerKey;
 const CLOSED_WITHIN: Duration = Duration::from_millis(1_000);
 /// The nodes' TCP user timeout, which detects a vanished host.
 const USER_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a node tries to complete a registration.
+const REGISTRATION_DEADLINE: Duration = Duration::from_secs(15);
 /// Time to decide, propose and apply a removal, allowing for late packets.
 const MARGIN: Duration = Duration::from_millis(2_500);
 /// After a fault, the nodes reconnect and elect a leader within this time.
@@ -52,6 +54,8 @@ pub(crate) enum DeathKind {
 pub(crate) struct DeadLeave {
     pub(crate) deaths: BTreeMap<BrokerKey, Death>,
     pub(crate) leases: LeaseModel,
+    /// When a broker sent each registration that has no answer, by node.
+    pub(crate) unanswered: BTreeMap<(BrokerKey, NodeId), Moment>,
     /// The total time for which leaders have kept each broker after its lease expired.
     overdue: BTreeMap<BrokerKey, Duration>,
     /// Added to the bounds to allow for slow disks, packet loss and the mass eviction guard.
@@ -109,7 +113,15 @@ impl Observations {
             network.last_read(death.host_id, death.last_connection).filter(|last_read| *last_read > death.at)
         };
         let died = dead.deaths.iter().filter(|(_, death)| now >= death.at);
-        let died = died.map(|(key, death)| (key.clone(), (death.timeout, last_read(death)))).collect();
+        // Each retry of a registration is a heartbeat. Only between distant nodes do the retries outlast the margin.
+        let is_distant = !network.lock().node_distance.is_zero();
+        let last_retry = |key: &BrokerKey| {
+            let unanswered = dead.unanswered.iter().filter(|((broker, _), _)| is_distant && broker == key);
+            unanswered.map(|(_, sent)| now.min(*sent + REGISTRATION_DEADLINE)).max()
+        };
+        let last_heartbeat = |key, death| last_read(death).max(last_retry(key));
+        let died =
+            died.map(|(key, death)| (key.clone(), (death.timeout, last_heartbeat(key, death)))).collect();
         dead.leases.set_dead_brokers(&died);
         dead.leases.step(interval, leader, &self.reachability);
         let Some((leader, _)) = leader else { return };

@@ -42,6 +42,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Mutex, Once};
 use std::time::{Duration, Instant};
 use storage::deliberate_bug::Bug;
+use world::distance::Distance;
 use world::{Outcome, World};
 
 /// Number of seeds in a plain test run. CI runs more with `make sim`.
@@ -74,7 +75,16 @@ fn run(seed: u64, verbose: bool, bug: Option<Bug>) -> Result<Outcome, String> {
         if let Some(bug) = bug {
             bug.switch_on();
         }
-        let run = AssertUnwindSafe(|| World::new(seed, verbose).run(seed));
+        let run = AssertUnwindSafe(|| {
+            let distance = Distance::of(seed);
+            if distance.is_some() {
+                let world = World::new(seed, Some(Distance::at_the_limit()), verbose);
+                world
+                    .run_undisturbed(seed)
+                    .map_err(|error| format!("with the default timeouts at their limit: {error}"))?;
+            }
+            World::new(seed, distance, verbose).run(seed)
+        });
         let outcome = catch_unwind(run).ok().filter(|_| !HAS_PANICKED.get());
         outcome.unwrap_or_else(|| Err("panicked; see the output above".into()))
     });
@@ -130,7 +140,7 @@ fn invariants_hold_and_cluster_makes_progress() {
 /// None of the first seeds has such links.
 #[test]
 fn invariants_hold_between_distant_nodes() {
-    let done = run_all((0..).filter(|seed| world::distance::is_distant(*seed)).take(1), false);
+    let done = run_all((0..).filter(|seed| Distance::of(*seed).is_some()).take(1), false);
     assert!(done[0].occurrences.contains_key("distant nodes"));
 }
 

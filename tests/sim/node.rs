@@ -8,7 +8,7 @@ use crate::invariants::progress::NAMESPACE;
 use crate::invariants::routes::Readiness;
 use crate::network::{Network, PEER_USER_TIMEOUT, SimPeers, SimPort, peer_address};
 use crate::record::Record;
-use raft::{Member, NodeId, SnapshotPolicy};
+use raft::{Member, NodeId, SnapshotPolicy, Timing};
 use raft_namesrv::service::{ReadinessOptions, Ready};
 use raft_namesrv::test_kit::{self, Assembled, Outbox, Parts, assemble};
 use raft_namesrv::{NodeConfig, RunningNode};
@@ -42,6 +42,7 @@ pub(crate) struct Setup {
     pub(crate) seed: u64,
     /// The highest cluster version of the installed build.
     pub(crate) known_version: ClusterVersion,
+    pub(crate) timing: Timing,
     pub(crate) guard: bool,
     /// Number of entries between snapshots.
     pub(crate) snapshot_entries: u64,
@@ -382,6 +383,7 @@ impl Starting {
         let mut config = NodeConfig::new(self.id, PathBuf::new());
         config.members = self.record.nodes().into_iter().map(member).collect();
         config.known_version = self.setup.known_version;
+        config.timing = self.setup.timing;
         config.bootstrap = vec![initial_settings(seed)];
         config.snapshots = SnapshotPolicy { entries, log_bytes_max: 32 << 10, ..SnapshotPolicy::default() };
         config.liveness.guard = guard;

@@ -30,6 +30,7 @@ use crate::record::Record;
 use crate::roster::Roster;
 use crate::runbooks::Task;
 use crate::trace::Trace;
+use distance::Distance;
 use raft::NodeId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -129,17 +130,14 @@ pub(crate) struct Outcome {
 }
 
 impl World {
-    pub(crate) fn new(seed: u64, verbose: bool) -> Self {
+    pub(crate) fn new(seed: u64, distance: Option<Distance>, verbose: bool) -> Self {
         let mut dice = Dice::of(seed, "world", 0);
         let conditions = Conditions {
             delay_max_ms: dice.pick(&[6, 8, 14, 30]).unwrap(),
             lost_permille: dice.pick(&[0, 0, 2, 10]).unwrap(),
         };
         let network = Network::new(seed, conditions);
-        let is_distant = distance::is_distant(seed);
-        if is_distant {
-            network.lock().node_distance = distance::ONE_WAY;
-        }
+        network.lock().node_distance = distance.map_or(Duration::ZERO, Distance::one_way);
         let record = Record::new(verbose);
         let slow_disks = dice.chance(15);
         let few_sessions = dice.chance(15).then(|| dice.within(0, 3));
@@ -155,6 +153,7 @@ impl World {
             known_version: ClusterVersion(
                 ClusterVersion::KNOWN.0 - u8::from(Task::of(seed) == Some(Task::RollingUpgrade)),
             ),
+            timing: distance.map(|distance| distance.timing).unwrap_or_default(),
             guard: dice.chance(50),
             snapshot_entries: dice.pick(&[FEW_ENTRIES, 100, 50_000]).unwrap(),
             disk_stall_one_in: if slow_disks { 40 } else { 2_000 },
@@ -186,7 +185,7 @@ impl World {
         record.lock().routes.readiness = setup.readiness;
         let extra_time = if lossy { LOST_PACKETS_MARGIN } else { Duration::ZERO }
             + if slow_disks { SLOW_DISK_MARGIN } else { Duration::ZERO }
-            + if is_distant { distance::MARGIN } else { Duration::ZERO };
+            + if distance.is_some() { distance::MARGIN } else { Duration::ZERO };
         record.lock().dead.extra_time =
             extra_time + if guarded { GUARD_WINDOW + GUARD_HOLD } else { Duration::ZERO };
         record.lock().healthy.extra_time = extra_time;
@@ -351,6 +350,10 @@ impl World {
 
     pub(crate) fn node(&mut self, id: NodeId) -> &mut SimNode {
         self.nodes.iter_mut().find(|node| node.id == id).unwrap()
+    }
+
+    fn is_distant(&self) -> bool {
+        !self.network.lock().node_distance.is_zero()
     }
 
     pub(crate) fn roster(&self) -> Roster {

@@ -23,8 +23,7 @@ impl World {
         // A leader that hears too late who is ready may hand over to any voter.
         let lost_permille = std::mem::take(&mut self.network.lock().conditions.lost_permille);
         self.nodes.iter().for_each(|node| node.disk.set_steady(true));
-        let is_distant = !self.network.lock().node_distance.is_zero();
-        self.calm(if is_distant { CONNECTED_WITHIN } else { SETTLES_WITHIN })?;
+        self.calm(if self.is_distant() { CONNECTED_WITHIN } else { SETTLES_WITHIN })?;
 
         let leader = self.leaders().next().ok_or("a healthy cluster has no leader")?;
         let mut followers: Vec<NodeId> = self.others(leader).collect();

@@ -1,6 +1,5 @@
 //! The phases of a run, in order.
 
-use super::distance::is_distant;
 use super::freezes::Disturbance;
 use super::restore::is_restored;
 use super::{GUARD_WINDOW, HANGING_BROKER, Outcome, VANISHING_BROKER, World};
@@ -42,8 +41,8 @@ const RESTART_DELAY_MS: (u64, u64) = (100, 500);
 impl World {
     pub(super) fn phases(&mut self, seed: u64) -> Result<Outcome, String> {
         self.bootstrap(seed)?;
-        if is_distant(seed) {
-            self.keep_the_leader()?;
+        if self.is_distant() {
+            self.write_without_failures()?;
         }
         self.faults(seed)?;
         let longest = self.brokers.iter().map(|broker| broker.timeout).max().unwrap_or_default();
@@ -69,7 +68,7 @@ impl World {
             self.stop_leader_beside_a_drained_node(&mut dice)?;
             self.await_progress("after a graceful stop", limit)?;
         }
-        if dice.chance(20) && can_spare_one && !is_distant(seed) {
+        if dice.chance(20) && can_spare_one && !self.is_distant() {
             self.kill_leader_after_false_alarms(&mut dice)?;
             self.await_progress("after an early election", limit)?;
         }
@@ -151,7 +150,7 @@ impl World {
         }
     }
 
-    fn bootstrap(&mut self, seed: u64) -> Result<(), String> {
+    pub(super) fn bootstrap(&mut self, seed: u64) -> Result<(), String> {
         for node in &mut self.nodes {
             node.start(self.now);
         }

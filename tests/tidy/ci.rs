@@ -4,7 +4,7 @@ use crate::root;
 use std::collections::BTreeSet;
 use std::process::{Command, Output};
 
-const SUITES: [&str; 5] = ["simulation", "fuzzing", "brokers", "release", "platforms"];
+const SUITES: [&str; 6] = ["simulation", "fuzzing", "brokers", "failovers", "release", "platforms"];
 
 fn list(names: &[&str]) -> Output {
     Command::new("bash").arg(root().join(".ci/run")).arg("--list").args(names).output().unwrap()

@@ -45,7 +45,7 @@ lint-scripts: ## linters and type checkers for shell, Python, JavaScript and Go
 
 lint: ## clippy, warnings are errors
 	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
-	$(CARGO) clippy --package raft-namesrv --lib --example embedded --no-default-features --locked -- -D warnings
+	$(CARGO) clippy --package raft-namesrv --lib --examples --no-default-features --locked -- -D warnings
 
 doc: ## the API pages, with no broken link
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --document-private-items --locked

@@ -44,6 +44,9 @@ impl Machines<'_> {
             .listen(format!("127.0.0.1:{}", u64::from(self.first_port) + id))
             .peer_listen(self.peer_address(id))
             .http_listen("127.0.0.1:0")
+            // This program repeats no call, so a busy machine must not cause an election.
+            .set("electionTimeoutMinMillis", 1_500)
+            .set("electionTimeoutMaxMillis", 3_000)
             .members(members.iter().map(|id| (*id, self.peer_address(*id))))
     }
 
@@ -61,7 +64,12 @@ pub(crate) async fn run(directory: &Path, first_port: u16) -> Result<(), Box<dyn
     let three = machines.builder(3, &[1, 2, 3]).start().await?;
     tokio::try_join!(one.ready(), two.ready(), three.ready())?;
     let broker = SimulatedBroker::builder("broker-a").topic("orders", 8).start(one.address()).await?;
-    Client::new(one.address())?.put_kv("shop", "currency", "EUR").await?;
+
+    let client = Client::new(one.address())?;
+    let mut changes = client.watch(one.revision());
+    client.put_kv("shop", "currency", "EUR").await?;
+    println!("{:?}", changes.recv().await?.events);
+    drop(changes);
 
     let leader = one.transfer_leadership(Some(2)).await?;
     println!("node {leader} leads");

@@ -59,7 +59,8 @@
 //! for (broker, address) in [("a", "10.0.0.1:10911"), ("b", "10.0.0.2:10911"), ("c", "10.0.0.3:10911")] {
 //!     let mut registration = Registration::of_master("shop".into(), broker.into(), address.into());
 //!     let queues = QueueConfig { read: 8, write: 8, perm: 6, sys_flag: 0 };
-//!     registration.topics.push(TopicConfig { topic: "orders".into(), queues });
+//!     // A broker also has a topic with its own name.
+//!     registration.topics = [broker, "orders"].map(|topic| TopicConfig { topic: topic.into(), queues }).into();
 //!     apply(&mut table, Change::RegisterBroker(Box::new(registration)));
 //! }
 //!

@@ -1,9 +1,10 @@
-//! A client's watch. `tests/processes/cluster/embedded.rs` pauses its node.
+//! A client's watch. `tests/processes/cluster/embedded.rs` pauses its node, and hides the HTTP port.
 
 use super::faults::put;
-use super::{alone, on_free_ports};
+use super::watch::end_of;
+use super::{alone, await_event, on_free_ports};
 use crate::nodes::PATIENCE;
-use raft_namesrv::{Changes, Client, Error, LocalCluster, SimulatedBroker, Watch};
+use raft_namesrv::{Changes, Client, Error, Event, LocalCluster, SimulatedBroker, Watch};
 use tokio::time::timeout;
 
 /// Returns the changes up to the first that includes `revision`.
@@ -15,12 +16,16 @@ async fn read_to(watch: &mut Watch, revision: u64) -> Vec<Changes> {
     all
 }
 
+async fn await_kv_change(watch: &mut Watch) -> u64 {
+    await_event(watch, |event| matches!(event, Event::KvChanged { .. })).await
+}
+
 /// Changes a KV entry through a node, and returns the revision of that change.
 async fn change(cluster: &LocalCluster, id: u64, value: &str) -> u64 {
     let node = cluster.node(id).unwrap();
     let mut watch = node.watch(node.revision());
     put(&Client::new(node.address()).unwrap(), value).await;
-    super::await_event(&mut watch, |event| matches!(event, raft_namesrv::Event::KvChanged { .. })).await
+    await_kv_change(&mut watch).await
 }
 
 #[tokio::test]
@@ -60,14 +65,14 @@ async fn watch_ends_if_the_cluster_lacks_its_revision_or_is_another() {
 
     put(&client, "old").await;
     let mut watch = client.watch(0);
-    watch.recv().await.unwrap();
+    await_kv_change(&mut watch).await;
     node.shutdown().await.unwrap();
     let _new = alone(start("new")).await;
     let writer = Client::new(&address).unwrap();
     for value in 0..20 {
         put(&writer, &value.to_string()).await;
     }
-    assert!(matches!(timeout(PATIENCE, watch.recv()).await.unwrap(), Err(Error::Compacted(_))));
+    assert!(matches!(end_of(watch).await, Error::Compacted(_)));
 }
 
 #[tokio::test]
@@ -79,20 +84,9 @@ async fn watch_waits_for_a_leader_unless_it_requires_one() {
     read_to(&mut waiting, revision).await;
     read_to(&mut ending, revision).await;
     cluster.kill(2).unwrap();
-    let waiting = tokio::spawn(async move { waiting.recv().await });
-    assert!(matches!(timeout(PATIENCE, ending.recv()).await.unwrap(), Err(Error::Unavailable(_))));
+    let waiting = tokio::spawn(async move { await_kv_change(&mut waiting).await });
+    assert!(matches!(end_of(ending).await, Error::Unavailable(_)));
     cluster.restart(2).await.unwrap();
     let revision = change(&cluster, 1, "after").await;
-    assert_eq!(timeout(PATIENCE, waiting).await.unwrap().unwrap().unwrap().revision, revision);
-}
-
-/// A node whose HTTP port listens on another address looks the same as one on loopback does from another host.
-#[cfg(target_os = "linux")]
-#[tokio::test]
-async fn error_names_the_setting_if_no_http_port_is_reachable() {
-    let dir = tempfile::tempdir().unwrap();
-    let builder = on_free_ports(dir.path()).http_listen("127.0.0.2:0");
-    let node = alone(builder.set("advertiseHttpAddress", crate::ports::free_address())).await;
-    let error = timeout(PATIENCE, Client::new(node.address()).unwrap().watch(0).recv()).await.unwrap();
-    assert!(matches!(&error, Err(Error::Unavailable(why)) if why.contains("httpListen")), "{error:?}");
+    assert_eq!(waiting.await.unwrap(), revision);
 }

@@ -6,7 +6,7 @@ use crate::nodes::PATIENCE;
 use raft_namesrv::{Client, Error, Event, LocalCluster, SimulatedBroker, Watch};
 use tokio::time::timeout;
 
-async fn end_of(mut watch: Watch) -> Error {
+pub(super) async fn end_of(mut watch: Watch) -> Error {
     loop {
         if let Err(error) = timeout(PATIENCE, watch.recv()).await.unwrap() {
             return error;

@@ -98,3 +98,20 @@ fn client_watch_leaves_a_paused_node_without_a_gap_or_a_repeat() {
     }
     assert_eq!(keys, ["0", "1", "2"]);
 }
+
+/// An HTTP port on another address looks the same as one on loopback does from another host.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn client_watch_names_the_setting_if_no_http_port_is_reachable() {
+    let (dir, http) = (tempfile::tempdir().unwrap(), free_address());
+    let builder = raft_namesrv::Node::builder(1, dir.path()).listen("127.0.0.1:0");
+    let builder =
+        builder.http_listen(http.replace("127.0.0.1", "127.0.0.2")).set("advertiseHttpAddress", http);
+    let node = builder.start().await.unwrap();
+    node.ready().await.unwrap();
+    let error = Client::new(node.address()).unwrap().watch(0).recv().await;
+    assert!(
+        matches!(&error, Err(raft_namesrv::Error::Unavailable(why)) if why.contains("httpListen")),
+        "{error:?}"
+    );
+}

@@ -97,11 +97,13 @@ fn first_rust_example_is_taken_from_a_test() {
 #[test]
 fn snippets_on_operations_are_taken_from_the_example() {
     let (page, example) = (read("docs/embedding.md"), read("examples/operations.rs"));
-    let section = page.split_once("## Operate the cluster\n").unwrap().1.split_once("\n## ").unwrap().0;
-    let blocks = section.split("```rust\n").skip(1).map(|rest| rest.split_once("```").unwrap().0);
-    let lines: Vec<_> = blocks.flat_map(str::lines).filter(|line| !line.is_empty()).collect();
-    assert!(!lines.is_empty());
-    for line in lines {
-        assert!(example.contains(line.split("//").next().unwrap().trim()), "{line}");
+    for heading in ["## Operate the cluster\n", "### From another process\n"] {
+        let section = page.split_once(heading).unwrap().1.split_once("\n## ").unwrap().0;
+        let blocks = section.split("```rust\n").skip(1).map(|rest| rest.split_once("```").unwrap().0);
+        let lines: Vec<_> = blocks.flat_map(str::lines).filter(|line| !line.is_empty()).collect();
+        assert!(!lines.is_empty(), "{heading}");
+        for line in lines {
+            assert!(example.contains(line.split("//").next().unwrap().trim()), "{line}");
+        }
     }
 }

@@ -1,6 +1,7 @@
 # docker build -t raft-namesrv .
 # Works with and without BuildKit. BINARY_FROM selects the stage that provides the binary: `build` compiles this directory;
-# `prebuilt` uses the file `raft-namesrv` in the build context (only with BuildKit, which skips unused stages).
+# `prebuilt` uses the file `raft-namesrv` in the build context (only with BuildKit, which skips unused stages). Put LICENSE and
+# THIRD-PARTY-NOTICES beside it, or the image lacks them.
 ARG BINARY_FROM=build
 
 FROM rust:1.95.0-slim-bookworm AS build
@@ -14,11 +15,13 @@ ARG SOURCE_COMMIT
 # jemalloc runs only with pages of up to the size that it was built for, and some arm64 hosts have 64 KiB.
 RUN if [ "$(uname -m)" = aarch64 ]; then export JEMALLOC_SYS_WITH_LG_PAGE=16; fi \
  && cargo build --release --locked && install -D --strip target/release/raft-namesrv /out/raft-namesrv
+COPY LICENSE THIRD-PARTY-NOTICES /out/doc/
 
 # The legacy builder runs this stage too, so it must succeed without the file.
 FROM debian:bookworm-slim AS prebuilt
 COPY . /context/
-RUN if [ -f /context/raft-namesrv ]; then install -D /context/raft-namesrv /out/raft-namesrv; fi
+RUN if [ -f /context/raft-namesrv ]; then install -D /context/raft-namesrv /out/raft-namesrv; fi \
+ && mkdir -p /out/doc && find /context -maxdepth 1 \( -name LICENSE -o -name THIRD-PARTY-NOTICES \) -exec cp {} /out/doc \;
 
 FROM ${BINARY_FROM} AS binary
 
@@ -28,6 +31,7 @@ RUN groupadd --system --gid 9876 raft-namesrv \
  && useradd --system --uid 9876 --gid raft-namesrv --no-create-home --shell /usr/sbin/nologin raft-namesrv \
  && install -d -o raft-namesrv -g raft-namesrv -m 0750 /var/lib/raft-namesrv /etc/raft-namesrv
 COPY --from=binary /out/raft-namesrv /usr/local/bin/raft-namesrv
+COPY --from=binary /out/doc /usr/share/doc/raft-namesrv
 # Compose files for Java's image run `sh mqnamesrv` or `nameserver`. They get a working directory with the script, in which the default
 # data directory is the volume. The scripts are written here, because a prebuilt context has only the binary.
 # A pod's `command` bypasses the entry point, so the script is in / too. A WORKDIR would move the data of `serve`.

@@ -93,6 +93,11 @@ context_is_complete() {
   done
 }
 
+image_has_licenses() {
+  docker run --rm --network none --entrypoint tar raft-namesrv -C /usr/share/doc -cf - raft-namesrv | tar -C "$work" -xf - \
+    && has_licenses "$work/raft-namesrv"
+}
+
 # Runs a command where the published ports are.
 inside() { nsenter --net="/proc/${pids[dockerd]}/ns/net" "$@"; }
 
@@ -164,6 +169,7 @@ check 'docker compose up builds it and starts three nodes' compose up --detach
 go_on
 [ "$compile" = yes ] || check 'the build context is complete' context_is_complete
 check 'the server runs as a user of its own' [ "$(docker inspect --format '{{.Config.User}}' raft-namesrv)" = raft-namesrv ]
+check 'the image has the licenses' image_has_licenses
 check 'all become healthy' wait_until 60 healthy 1 2 3
 go_on
 check '  without the simulated brokers' three_nodes_and 1

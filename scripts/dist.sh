@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the release tarball and its checksum in target/dist: the stripped binary, man pages, shell completions, a sample
-# config, the manual, and the scripts for a local cluster and chaos.
+# config, the manual, the licenses, and the scripts for a local cluster and chaos.
 #   scripts/dist.sh [--deb [CARGO-DEB-OPTION...]]
 # --deb  build the Debian package from the same files instead (needs cargo-deb: scripts/install-build-deps.sh package)
 # BIN names the server's binary (default: that of scripts/portable.sh, which reads TARGET). Prints the path of the result.
@@ -41,7 +41,7 @@ collect_files() {
   completions fish fish/vendor_completions.d/raft-namesrv.fish
   # In the repository's layout, so that links between the pages stay valid.
   mkdir -p "$manual"
-  cp -R README.md README.zh-CN.md SECURITY.md CHANGELOG.md CONTRIBUTING.md LICENSE docker-compose.yml docs deploy "$manual"
+  cp -R README.md README.zh-CN.md SECURITY.md CHANGELOG.md CONTRIBUTING.md LICENSE THIRD-PARTY-NOTICES docker-compose.yml docs deploy "$manual"
   # shellcheck disable=SC2046  # the paths have no spaces
   cp --parents src/admin/openapi.yaml $(grep -o '](\([a-z_]*/\)*[a-z_]*\.rs)' README.md | tr -d ']()' | sort -u) "$manual"
   mkdir "$stage/share/raft-namesrv"

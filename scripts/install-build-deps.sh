@@ -14,7 +14,7 @@
 #         compose     BusyBox; Compose 2 (conda-forge, by micromamba), for scripts/compose-test.sh
 #         kubernetes  etcd, CNI plugins; Kubernetes, Helm, CoreDNS (conda-forge, by micromamba), for scripts/kubernetes-test.sh
 #         package     dpkg-shlibdeps; cargo-deb (by cargo), for scripts/package-test.sh
-#         supply-chain  jq; cargo-deny and syft (conda-forge, by micromamba), for scripts/supply-chain.sh
+#         supply-chain  jq; cargo-deny and syft (conda-forge, by micromamba); cargo-about (by cargo), for scripts/supply-chain.sh
 #         fuzz        a C++ compiler; cargo-fuzz (by cargo), for scripts/fuzz.sh
 #         shells      dash, BusyBox and ps, for tests/scripts/shells.sh
 #         dead-host   ip and network namespaces, for scripts/dead-host-test.sh
@@ -109,6 +109,10 @@ for group in "$@"; do
       need jq jq
       [ -x "$cache/supply-chain/bin/syft" ] || micromamba create --quiet --yes --prefix "$cache/supply-chain" \
         --channel conda-forge cargo-deny=0.19 syft=1
+      # Only the crates that compare texts are optimized, which is the quickest for one run.
+      [ -x "$cache/notices/bin/cargo-about" ] || cargo install --quiet --locked --debug --root "$cache/notices" --version 0.9.3 \
+        --features cli --config=profile.dev.{debug,debug-assertions,overflow-checks}=false \
+        --config=profile.dev.package.{spdx,regex-automata,memchr,unicode-normalization}.opt-level=3 cargo-about
       ;;
     fuzz)
       need c++ g++

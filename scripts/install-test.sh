@@ -118,6 +118,7 @@ try_tarball() {
     "$top/bin/raft-namesrv" serve --config "$top/etc/namesrv.properties" -p
   check '  sh mqnamesrv works' prints '^listenPort=9876' sh "$top/bin/mqnamesrv" -p
   check '  the runbooks are there' test -s "$top/share/doc/raft-namesrv/docs/runbooks/README.md"
+  check '  and the licenses' has_licenses "$top/share/doc/raft-namesrv"
   check '  links in the manual are valid' links_are_valid "$top/share/doc/raft-namesrv"
   check '  --version has the commit' prints "^commit=$(git -C "$repository" rev-parse --short=12 HEAD)" "$top/bin/raft-namesrv" --version
   check '  and no path of this machine is in it' prints '^0$' grep -cF -e "$repository/" -e "$HOME/." "$top/bin/raft-namesrv"

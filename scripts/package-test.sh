@@ -83,6 +83,7 @@ check '  it has man pages' prints '^\.TH' zcat "$work/files/usr/share/man/man1/r
 check '  and completions' test -s "$work/files/usr/share/bash-completion/completions/raft-namesrv"
 check '  and the runbooks' test -s "$work/files/usr/share/doc/raft-namesrv/docs/runbooks/README.md"
 check '  whose links are valid' links_are_valid "$work/files/usr/share/doc/raft-namesrv"
+check '  it has the licenses' has_licenses "$work/files/usr/share/doc/raft-namesrv"
 check '  and depends on the C library' prints libc6 dpkg-deb --field "$work/packages/1.deb" Depends
 check_packaged_scripts "$work/files/usr"
 check 'a base image with systemd is imported' import_base_image bookworm-systemd --include=systemd

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Checks the crates of Cargo.lock against deny.toml (advisories, bans, licences, sources), and writes a software bill of
-# materials in CycloneDX to target/sbom.cdx.json.
+# Checks the crates of Cargo.lock against deny.toml (advisories, bans, licences, sources), and THIRD-PARTY-NOTICES against them.
+# Writes a software bill of materials in CycloneDX to target/sbom.cdx.json.
 #   scripts/supply-chain.sh [--may-be-offline]
 # --may-be-offline  go on, and say so, when the RustSec database can neither be fetched nor is in cargo's home
-# Needs cargo-deny, syft and jq (scripts/install-build-deps.sh supply-chain). The last line is 'N passed, N failed'.
+# Needs cargo-deny, cargo-about, syft and jq (scripts/install-build-deps.sh supply-chain). The last line is 'N passed, N failed'.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 
@@ -32,6 +32,7 @@ if timeout 60 cargo deny fetch db >/dev/null 2>&1 || has_database || [ $# -eq 0 
 else
   echo "ADVISORIES ARE NOT CHECKED: this machine does not reach the RustSec database"
 fi
+check 'the notices are up to date' scripts/notices.sh --check
 check 'the three libraries forbid unsafe code' forbids_unsafe
 mkdir -p target
 check "$sbom is written" env SYFT_CHECK_FOR_APP_UPDATE=false syft scan file:Cargo.lock --source-name raft-namesrv \

@@ -130,6 +130,9 @@ links_are_valid() {
   return "$status"
 }
 
+# has_licenses DIRECTORY: it has our license, and those of the other code in the binary.
+has_licenses() { cmp {"$repository","$1"}/LICENSE && cmp {"$repository","$1"}/THIRD-PARTY-NOTICES; }
+
 # --- ports
 
 port_open() { (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }

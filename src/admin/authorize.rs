@@ -8,7 +8,7 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use raft::util::on_thread;
+use raft::util::{on_thread, spawn};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use storage::command::Name;
@@ -87,7 +87,7 @@ pub(super) async fn check(
     }
     request.extensions_mut().insert(Operator(format!("{name}@{peer}").into()));
     // Spawned, so that a sender cannot avoid the audit record by disconnecting.
-    let answered = tokio::spawn(async move {
+    let answered = spawn(async move {
         let response = next.run(request).await;
         authorizer.audit.record(audited, Verdict::Allowed, response.status().as_u16().into(), "");
         response

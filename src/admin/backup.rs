@@ -7,6 +7,7 @@ use axum::body::Body;
 use axum::extract::{ConnectInfo, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use raft::util::spawn;
 use serde::Deserialize;
 use std::io;
 use std::net::SocketAddr;
@@ -124,7 +125,7 @@ fn encode(backup: Backup, peer: SocketAddr) -> io::Result<mpsc::Receiver<Option<
 /// not poll the body while the client is not reading, so a forwarding task enforces the timeout.
 fn body(mut frames: mpsc::Receiver<Option<Vec<u8>>>) -> Body {
     let (sender, mut passed) = mpsc::channel(FRAMES_MAX);
-    tokio::spawn(async move {
+    spawn(async move {
         while let Some(frame) = frames.recv().await
             && sender.send_timeout(frame, STALL_TIMEOUT).await.is_ok()
         {}

@@ -6,6 +6,7 @@ use crate::node::RunningNode;
 use axum::extract::{ConnectInfo, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
+use raft::util::spawn;
 use serde::Deserialize;
 use std::net::SocketAddr;
 
@@ -27,7 +28,7 @@ pub(super) async fn begin(
     tracing::info!(%peer, force, "asked to drain this node");
     // Spawned, so that the drain completes even if the caller disconnects.
     let node = running.clone();
-    let drained = tokio::spawn(async move { node.drain(force, operator.0).await });
+    let drained = spawn(async move { node.drain(force, operator.0).await });
     let drained = drained.await.unwrap_or_else(|error| Err(error.to_string()));
     drained.map_err(|why| (StatusCode::CONFLICT, why + "\n"))?;
     Ok(Json(running.status(false).await))

@@ -117,7 +117,7 @@ impl<'a> Locator<'a> {
         if response.status != StatusCode::OK {
             return Err(response.describe(http));
         }
-        serde_json::from_str(&response.body)
+        serde_json::from_slice(response.body.as_bytes())
             .map_err(|error| format!("{http}: unexpected response to {path}: {error}"))
     }
 }

@@ -3,9 +3,9 @@
 use super::{Failure, http, output, output::Format, target::Target};
 use crate::admin::api::ClusterView;
 use flate2::{Compression, write::GzEncoder};
-use futures_util::future::join_all;
 use hyper::{Method, StatusCode};
 use raft::NodeId;
+use raft::util::join_all;
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io::{self, Write};

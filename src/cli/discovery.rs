@@ -6,8 +6,9 @@
 use super::http::{self, Located};
 use super::target::{HTTP_SCHEME, Target};
 use crate::admin::api::NodeView;
-use futures_util::future::{join_all, select_ok};
+use futures_util::future::select_ok;
 use hyper::{Method, StatusCode};
+use raft::util::join_all;
 use std::time::Duration;
 use tokio::time::timeout;
 

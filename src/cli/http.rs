@@ -187,7 +187,7 @@ pub(crate) async fn api_at<T: DeserializeOwned>(
     if response.status != StatusCode::OK {
         return Err(response.failure(http));
     }
-    serde_json::from_str(&response.body)
+    serde_json::from_slice(response.body.as_bytes())
         .map_err(|e| Failure::refused(format!("{http}: unexpected response to {path}: {e}")))
 }
 

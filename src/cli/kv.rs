@@ -249,7 +249,8 @@ fn read_file(path: &Path) -> Result<KvConfigFile, String> {
         let invalid = |_| format!("{}:{number}: invalid UTF-8; save the file as UTF-8", path.display());
         json.extend([text::trim(&content.map_err(invalid)?), "\n"]);
     }
-    serde_json::from_str(&json).map_err(|error| format!("{} is not a kvConfig.json: {error}", path.display()))
+    serde_json::from_slice(json.as_bytes())
+        .map_err(|error| format!("{} is not a kvConfig.json: {error}", path.display()))
 }
 
 async fn import(file: &Path, target: &Target) -> Result<(), Failure> {

@@ -12,8 +12,9 @@ use super::{Failure, http, output, output::Format, target::Target, target::warn_
 use crate::admin::fleet::FleetView;
 use crate::remoting::protocol::{AS_CLIENT, STALE, VIEW};
 use crate::remoting::wire::codes::{request, result};
-use futures_util::future::{join_all, select_ok};
+use futures_util::future::select_ok;
 use health::RouteHealth;
+use raft::util::join_all;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::IpAddr;

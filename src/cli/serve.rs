@@ -14,7 +14,7 @@ use crate::run::Launch;
 use crate::server::Listening;
 use crate::util::text;
 use raft::NodeId;
-use raft::util::on_thread;
+use raft::util::{on_thread, spawn};
 use rustix::fs::Mode;
 use std::io;
 use std::path::PathBuf;
@@ -138,7 +138,7 @@ async fn serve(args: Args) -> Result<(), Failure> {
     let listeners = launch.bind()?;
     let serialization = launch.config.node.server.serialization;
     let running = launch.run(listeners, raise_open_files(), super::stop_signal(), |running| {
-        tokio::spawn(print_boot_line(running.server.listening(), serialization, log_format));
+        spawn(print_boot_line(running.server.listening(), serialization, log_format));
     });
     Ok(running.await?)
 }
@@ -197,7 +197,7 @@ fn ignore_hangups() -> io::Result<AbortOnDropHandle<()>> {
             tracing::info!("SIGHUP is ignored: settings are read only at startup");
         }
     };
-    Ok(AbortOnDropHandle::new(tokio::spawn(ignoring)))
+    Ok(AbortOnDropHandle::new(spawn(ignoring)))
 }
 
 impl Args {

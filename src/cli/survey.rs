@@ -6,8 +6,8 @@ use super::cause::Cause;
 use super::http::{self, Located};
 use super::target::{HTTP_SCHEME, Target, combine_failures, warn_skipped};
 use crate::admin::api::{AlertView, ClusterView, NodeView, StatusView};
-use futures_util::future::join_all;
 use hyper::Method;
+use raft::util::join_all;
 use std::cmp::Reverse;
 use std::time::Duration;
 

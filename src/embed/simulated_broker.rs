@@ -8,6 +8,7 @@ use crate::node::client::broker::{Broker, Options, Phase, Topics};
 use crate::remoting::broker_requests::{BrokerHeader, TopicTable};
 use crate::remoting::protocol::registration::parse_registration;
 use crate::remoting::protocol::remarks;
+use raft::util::spawn;
 use std::fmt::{self, Display};
 use std::sync::Arc;
 use std::time::Duration;
@@ -191,7 +192,7 @@ impl SimulatedBrokerBuilder {
         }
         check(&self.header, &self.topics)?;
         let broker = Arc::new(Broker::new(self.header, self.topics, Arc::new(options)));
-        let task = AbortOnDropHandle::new(tokio::spawn(Arc::clone(&broker).run()));
+        let task = AbortOnDropHandle::new(spawn(Arc::clone(&broker).run()));
         let started = SimulatedBroker { broker, task, client };
         started.registered().await?;
         Ok(started)

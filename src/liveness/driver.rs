@@ -15,10 +15,9 @@ use super::{
 use crate::peer_messages::{LIVENESS_CHANNEL, QUERY_CHANNEL};
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
-use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
-use raft::util::RunningClock;
+use raft::util::{RunningClock, join_all, spawn};
 use raft::{Node, NodeId, PeerMessages, ProposeError};
 use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
@@ -100,7 +99,7 @@ impl Liveness {
     pub fn start(&self, node: Node) {
         if self.driver.node.swap(Some(Arc::new(node.clone()))).is_none() {
             let running = node.supervisor().lasting("liveness", self.driver.clone().run(node.clone()));
-            tokio::spawn(self.driver.stop.clone().run_until_cancelled_owned(running));
+            spawn(self.driver.stop.clone().run_until_cancelled_owned(running));
         }
     }
 

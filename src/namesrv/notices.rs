@@ -8,6 +8,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::{Stream, StreamExt};
 use parking_lot::{Mutex, MutexGuard};
 use raft::WarnLimit;
+use raft::util::spawn;
 use rustls::ClientConfig;
 use std::collections::HashMap;
 use std::io;
@@ -102,7 +103,7 @@ pub(crate) async fn send_each(
         }
         let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
         let sender = Arc::clone(&sender);
-        tokio::spawn(async move {
+        spawn(async move {
             let _permit = permit;
             sender.send(&target, frame).await;
         });

@@ -2,7 +2,7 @@
 //! these are commands of their own.
 
 use super::running::RunningNode;
-use futures_util::future::join_all;
+use raft::util::join_all;
 use std::time::Duration;
 use storage::Change;
 use storage::cluster_version::Feature;

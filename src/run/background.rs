@@ -7,9 +7,9 @@ use crate::namesrv::min_broker_id::{self, MinBrokerIdNotice};
 use crate::namesrv::{event_log, notices};
 use crate::node::peer_queries::Questions;
 use crate::node::{NodeConfig, RunningNode, cluster_events};
-use futures_util::future::{BoxFuture, join_all};
-use futures_util::{Stream, StreamExt, stream};
-use raft::util::Supervisor;
+use futures_util::future::BoxFuture;
+use futures_util::{FutureExt, Stream, StreamExt, stream};
+use raft::util::{Supervisor, join_all};
 use std::sync::Arc;
 use tokio::sync::mpsc::Receiver;
 use tokio_util::task::AbortOnDropHandle;
@@ -74,7 +74,7 @@ impl BackgroundTasks {
 
     /// Starts a task that runs until the node stops.
     pub(super) fn spawn(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.push(AbortOnDropHandle::new(tokio::spawn(self.supervisor.lasting(name, task))));
+        self.tasks.push(AbortOnDropHandle::new(tokio::spawn(self.supervisor.lasting(name, task.boxed()))));
     }
 
     /// Starts a task that may finish its work.
@@ -83,7 +83,7 @@ impl BackgroundTasks {
         name: &'static str,
         task: impl Future<Output = ()> + Send + 'static,
     ) {
-        self.tasks.push(AbortOnDropHandle::new(tokio::spawn(self.supervisor.finite(name, task))));
+        self.tasks.push(AbortOnDropHandle::new(tokio::spawn(self.supervisor.finite(name, task.boxed()))));
     }
 
     fn spawn_sender(

@@ -118,7 +118,8 @@ impl Pod {
             asked.push(async move { (address, status.await) });
         }
         while let Some((address, answer)) = asked.next().await {
-            let status = answer.ok().and_then(|body| serde_json::from_str::<StatusView>(&body).ok());
+            let status =
+                answer.ok().and_then(|body| serde_json::from_slice::<StatusView>(body.as_bytes()).ok());
             // Stale DNS may resolve to a pod of another cluster.
             if let Some(status) = status.filter(|status| status.leading && is_at(status, address)) {
                 return Some((address, status));

@@ -1,8 +1,8 @@
 //! Tells the leader's liveness which nodes are ready, so that it can report brokers that know only one of them.
 
 use crate::node::RunningNode;
-use futures_util::future::join_all;
 use raft::NodeId;
+use raft::util::join_all;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 

@@ -7,7 +7,7 @@ use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{Health, Reply, Request};
 use crate::peer::node_info::ANSWERS_PROBES;
 use crate::peer::peers::Peers;
-use futures_util::future::join_all;
+use crate::util::join_all;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::disk::SpaceLevel;

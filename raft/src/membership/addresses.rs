@@ -7,7 +7,7 @@ use crate::peer::connection::{CallError, Connection, Limit};
 use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{Dial, Reply, Request};
 use crate::peer::peers::Peers;
-use futures_util::future::join_all;
+use crate::util::join_all;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

@@ -17,6 +17,7 @@ use crate::proposals::leader_client::LeaderClient;
 use crate::proposals::outcome::ProposalOutcome;
 use crate::proposals::proposer::Proposer;
 use crate::proposals::read_barrier::ReadBarrier;
+use futures_util::future::BoxFuture;
 use openraft::ChangeMembers;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::raft::ClientWriteResponse;
@@ -95,29 +96,33 @@ impl MemberChanges {
 
     /// Changes the membership through the leader and waits until the change is visible locally. The work
     /// continues if the caller is cancelled, because a replacement has several steps.
-    pub(crate) async fn change(
+    pub(crate) fn change(
         self: &Arc<Self>,
         change: MemberChange,
         deadline: Instant,
-    ) -> Result<(), RequestError> {
-        let this = Arc::clone(self);
-        let change = WireMemberChange::from(change);
-        let changed = async move {
-            let outcome = this.ask_until_decided(&change, deadline).await;
-            let is_visible = this.wait_until_visible(&change, &outcome, deadline).await;
-            match outcome {
-                // An earlier leader already removed the node, so the current leader has no record of it.
-                (ProposalOutcome::Refused(_), Asked::Again)
-                    if is_visible && matches!(change, WireMemberChange::Remove { .. }) =>
-                {
-                    ProposalOutcome::Done(())
+    ) -> BoxFuture<'_, Result<(), RequestError>> {
+        Box::pin(async move {
+            let this = Arc::clone(self);
+            let change = WireMemberChange::from(change);
+            let changed = async move {
+                let outcome = this.ask_until_decided(&change, deadline).await;
+                let is_visible = this.wait_until_visible(&change, &outcome, deadline).await;
+                match outcome {
+                    // An earlier leader already removed the node, so the current leader has no record of it.
+                    (ProposalOutcome::Refused(_), Asked::Again)
+                        if is_visible && matches!(change, WireMemberChange::Remove { .. }) =>
+                    {
+                        ProposalOutcome::Done(())
+                    }
+                    // Only the last attempt was refused.
+                    (ProposalOutcome::Refused(why), Asked::Again) => {
+                        ProposalOutcome::Unknown(why.to_string())
+                    }
+                    (outcome, _) => outcome,
                 }
-                // Only the last attempt was refused.
-                (ProposalOutcome::Refused(why), Asked::Again) => ProposalOutcome::Unknown(why.to_string()),
-                (outcome, _) => outcome,
-            }
-        };
-        run_to_completion(&self.local, changed).await.into_result()
+            };
+            run_to_completion(&self.local, changed).await.into_result()
+        })
     }
 
     /// Retries on the next leader if the current one is lost. The new leader finishes what the old one

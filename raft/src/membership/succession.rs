@@ -13,7 +13,7 @@ use crate::peer::connector::Connector;
 use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{Reply, Request};
 use crate::peer::peers::Peers;
-use futures_util::future::join_all;
+use crate::util::join_all;
 use openraft::raft::TransferLeaderRequest;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -9,6 +9,7 @@ use crate::peer::message::{Reply, Request};
 use crate::peer::peers::Peers;
 use crate::proposals::leader_client::LeaderClient;
 use crate::proposals::outcome::ProposalOutcome;
+use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -39,45 +40,49 @@ impl LeadershipTransfer {
 
     /// Asks the leader to transfer leadership to `to`, or to the voter with the longest log if `None`. Waits
     /// for the election and returns the new leader.
-    pub(crate) async fn transfer(
+    pub(crate) fn transfer(
         self: &Arc<Self>,
         to: Option<NodeId>,
         deadline: Instant,
-    ) -> Result<NodeId, RequestError> {
-        let here = || self.transfer_own(to, deadline);
-        let request = |time_left_ms| Request::TransferLeadership { to, time_left_ms };
-        let done = |reply| match reply {
-            Reply::Transferred { leader } => Ok(leader),
-            other => Err(other),
-        };
-        let before = self.monitor.leadership();
-        let outcome = self.leader.ask(deadline, here, request, done).await;
-        // The election can overtake the reply, or the reply can be lost. The new leader shows the outcome.
-        if matches!(outcome, ProposalOutcome::Unknown(_)) {
-            let elected = tokio::select! {
-                biased;
-                elected = self.elected_after(before.term, deadline) => elected,
-                () = self.monitor.leaderless() => None,
+    ) -> BoxFuture<'_, Result<NodeId, RequestError>> {
+        Box::pin(async move {
+            let here = || self.transfer_own(to, deadline);
+            let request = |time_left_ms| Request::TransferLeadership { to, time_left_ms };
+            let done = |reply| match reply {
+                Reply::Transferred { leader } => Ok(leader),
+                other => Err(other),
             };
-            let is_wanted = |leader: &NodeId| match to {
-                Some(to) => *leader == to,
-                None => before.leader.is_some_and(|former| former != *leader),
-            };
-            if let Some(leader) = elected.filter(is_wanted) {
-                return Ok(leader);
+            let before = self.monitor.leadership();
+            let outcome = self.leader.ask(deadline, here, request, done).await;
+            // The election can overtake the reply, or the reply can be lost. The new leader shows the outcome.
+            if matches!(outcome, ProposalOutcome::Unknown(_)) {
+                let elected = tokio::select! {
+                    biased;
+                    elected = self.elected_after(before.term, deadline) => elected,
+                    () = self.monitor.leaderless() => None,
+                };
+                let is_wanted = |leader: &NodeId| match to {
+                    Some(to) => *leader == to,
+                    None => before.leader.is_some_and(|former| former != *leader),
+                };
+                if let Some(leader) = elected.filter(is_wanted) {
+                    return Ok(leader);
+                }
             }
-        }
-        outcome.into_result()
+            outcome.into_result()
+        })
     }
 
     /// Transfers this node's own leadership. Continues if the caller is cancelled.
-    pub(crate) async fn transfer_own(
+    pub(crate) fn transfer_own(
         self: &Arc<Self>,
         to: Option<NodeId>,
         deadline: Instant,
-    ) -> ProposalOutcome<NodeId> {
-        let this = Arc::clone(self);
-        run_to_completion(&self.local, async move { this.execute(to, deadline).await }).await
+    ) -> BoxFuture<'_, ProposalOutcome<NodeId>> {
+        Box::pin(async move {
+            let this = Arc::clone(self);
+            run_to_completion(&self.local, async move { this.execute(to, deadline).await }).await
+        })
     }
 
     async fn execute(&self, to: Option<NodeId>, deadline: Instant) -> ProposalOutcome<NodeId> {

@@ -9,6 +9,7 @@ use super::node_info::NodeInfo;
 use crate::api::{AlertKey, NodeId};
 use crate::limits::ADDRESSES_PER_NAME_MAX;
 use crate::local::LocalNode;
+use futures_util::future::BoxFuture;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -53,34 +54,36 @@ impl Dialer {
     }
 
     /// Tries all known addresses of a node, and raises an alert if the failure needs an operator. `directory`
-    /// is the data directory that the node must have.
-    pub(crate) async fn connect(
+    /// is the data directory that the node must have. Boxed, or each calling crate would compile the handshake.
+    pub(crate) fn connect(
         &self,
         target: NodeId,
         channel: ChannelKind,
         directory: Option<u128>,
-    ) -> Result<Connection, String> {
-        let local = self.local();
-        let mut names = local.addresses(target);
-        let last_good = self.last_good(target);
-        names.sort_by_key(|name| last_good.as_ref().is_none_or(|last_good| last_good.name != *name));
-        let mut failed = Vec::new();
-        for name in names {
-            match self.try_member(Target { id: target, channel, directory }, &name).await {
-                Ok(connection) => {
-                    local.alerts.clear(&AlertKey::VersionOf(target));
-                    local.alerts.clear(&AlertKey::Peer(target));
-                    log_truncated_tail(local, &connection.info);
-                    return Ok(connection);
+    ) -> BoxFuture<'_, Result<Connection, String>> {
+        Box::pin(async move {
+            let local = self.local();
+            let mut names = local.addresses(target);
+            let last_good = self.last_good(target);
+            names.sort_by_key(|name| last_good.as_ref().is_none_or(|last_good| last_good.name != *name));
+            let mut failed = Vec::new();
+            for name in names {
+                match self.try_member(Target { id: target, channel, directory }, &name).await {
+                    Ok(connection) => {
+                        local.alerts.clear(&AlertKey::VersionOf(target));
+                        local.alerts.clear(&AlertKey::Peer(target));
+                        log_truncated_tail(local, &connection.info);
+                        return Ok(connection);
+                    }
+                    Err(more) => failed.extend(more),
                 }
-                Err(more) => failed.extend(more),
             }
-        }
-        self.report(target, &failed);
-        if failed.is_empty() {
-            return Err(format!("no address of node {target} is known"));
-        }
-        Err(text(&failed))
+            self.report(target, &failed);
+            if failed.is_empty() {
+                return Err(format!("no address of node {target} is known"));
+            }
+            Err(text(&failed))
+        })
     }
 
     /// Opens a call channel to a node at an address that may not be in the membership yet. Raises no alert,

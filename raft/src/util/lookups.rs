@@ -55,7 +55,7 @@ impl Lookups {
             all.retain(|_, lookup| Some(lookup.started) != oldest);
         }
         let (sender, answer) = watch::channel(None);
-        tokio::spawn(async move {
+        super::spawn(async move {
             let addresses = query.await.map_err(|error| error.to_string());
             // A slow failure must not hide that DNS is back.
             let reuse = if addresses.is_ok() { REUSE_MIN.max(2 * started.elapsed()) } else { REUSE_MIN };

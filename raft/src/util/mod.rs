@@ -8,6 +8,7 @@ mod niceness;
 mod offload;
 mod slow_log;
 mod supervisor;
+mod tasks;
 mod threads;
 mod warn_limit;
 
@@ -19,5 +20,6 @@ pub use niceness::{niceness, set_niceness};
 pub use offload::{Cost, Priority, background, blocking, offload};
 pub use slow_log::SlowLog;
 pub use supervisor::Supervisor;
+pub use tasks::{join_all, spawn};
 pub use threads::{on_thread, try_thread};
 pub use warn_limit::{WarnLimit, WarnLimits};

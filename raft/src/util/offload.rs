@@ -3,7 +3,7 @@
 //! On a single-threaded runtime, as in the simulation, all work runs inline. That keeps the order of events
 //! deterministic.
 
-use super::threads::{self, on_thread, try_thread};
+use super::threads::{self, Output, Work, erase, restore, try_thread};
 use super::{niceness, set_niceness};
 use std::io;
 use std::iter::Sum;
@@ -88,13 +88,17 @@ pub async fn offload<T: Send + 'static>(
     if !cost.is_high() || Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
         return Ok(work());
     }
+    restore(hand_over(cost, priority, erase(work)).await?)
+}
+
+async fn hand_over(cost: Cost, priority: Priority, work: Work) -> io::Result<Output> {
     let span = tracing::Span::current();
-    let work = move || span.in_scope(work);
+    let work: Work = Box::new(move || span.in_scope(work));
     if let Some(pool) = (priority == Priority::Low).then(pool).flatten() {
         return pool.spawn(async move { work() }).await.map_err(io::Error::other);
     }
     if cost == Cost::HIGH {
-        return on_thread(work).await;
+        return threads::run(work).await;
     }
     match threads::start(work) {
         Ok(running) => running.result().await,

@@ -1,6 +1,7 @@
 //! Blocking threads for a process that may be at its thread limit, where tokio's `spawn_blocking` panics.
 
 use parking_lot::Mutex;
+use std::any::Any;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -9,6 +10,18 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// Work and its result without their types, so that the code that hands them over is compiled once.
+pub(super) type Work = Box<dyn FnOnce() -> Output + Send>;
+pub(super) type Output = Box<dyn Any + Send>;
+
+pub(super) fn erase<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Work {
+    Box::new(|| Box::new(work()))
+}
+
+pub(super) fn restore<T: 'static>(output: Output) -> io::Result<T> {
+    output.downcast().map(|result| *result).map_err(|_| io::ErrorKind::InvalidData.into())
+}
 
 /// Starts a thread that ends at once.
 ///
@@ -22,7 +35,11 @@ pub fn try_thread() -> io::Result<()> {
 ///
 /// # Errors
 /// The work panicked, or the runtime is shutting down.
-pub async fn on_thread<T: Send + 'static>(mut work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
+pub async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
+    restore(run(erase(work)).await?)
+}
+
+pub(super) async fn run(mut work: Work) -> io::Result<Output> {
     loop {
         match start(work) {
             Ok(running) => return running.result().await,
@@ -41,17 +58,17 @@ pub async fn on_thread<T: Send + 'static>(mut work: impl FnOnce() -> T + Send + 
 }
 
 /// Work that has been handed to a thread.
-pub(super) struct Running<T>(oneshot::Receiver<T>);
+pub(super) struct Running(oneshot::Receiver<Output>);
 
-impl<T> Running<T> {
-    pub(super) async fn result(self) -> io::Result<T> {
+impl Running {
+    pub(super) async fn result(self) -> io::Result<Output> {
         self.0.await.map_err(|_| io::Error::other("the work panicked, or the runtime is shutting down"))
     }
 }
 
 /// Hands `work` to a blocking thread, or returns it if there is none and none can be started.
 #[expect(clippy::disallowed_methods, reason = "the one caller, which handles its panic")]
-pub(super) fn start<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(work: F) -> Result<Running<T>, F> {
+pub(super) fn start(work: Work) -> Result<Running, Work> {
     let (sender, result) = oneshot::channel();
     // Tokio keeps the task queued when it panics, so the work goes to whoever takes it first.
     let slot = Arc::new(Mutex::new(Some(work)));

@@ -11,6 +11,7 @@ pub use changes::{Changes, Event};
 use event::START_OVER;
 pub(crate) use event::WatchEvent;
 pub(crate) use feed::Feed;
+use raft::util::spawn;
 pub(crate) use subscription::{Interruption, Subscription};
 
 use super::error::ApiError;
@@ -84,7 +85,7 @@ async fn open(
     })?;
     let (cursor, start) = begin(&node, query).await?;
     let (client, mut texts) = mpsc::channel(1);
-    tokio::spawn(async move {
+    spawn(async move {
         tokio::select! {
             biased;
             () = client.closed() => {}

@@ -9,7 +9,7 @@ use super::{Failure, output, target::Target};
 use frames::{Frame, TopicTable};
 use indicatif::ProgressBar;
 use load::{Schedule, Sender, Tally};
-use raft::util::on_thread;
+use raft::util::{on_thread, spawn};
 use report::{LoadReport, Report, Usage};
 use std::cell::RefCell;
 use std::ops::RangeInclusive;
@@ -157,7 +157,7 @@ async fn bench(args: &Args) -> Result<(), Failure> {
     let mut finished = Vec::new();
     let stop = CancellationToken::new();
     let on_signal = stop.clone();
-    tokio::spawn(async move {
+    spawn(async move {
         super::stop_signal().await;
         on_signal.cancel();
     });

@@ -6,7 +6,7 @@ use super::history::{Effect, Fault, Impact, Micros, Record, Slot};
 use super::monitor::Monitor;
 use super::recorder::Recorder;
 use clap::ValueEnum;
-use futures_util::future::join_all;
+use raft::util::join_all;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};

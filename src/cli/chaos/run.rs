@@ -11,6 +11,7 @@ use super::workload::{BROKER_TIMEOUT, NAMESPACE, Workload, count_controllers};
 use crate::cli::client::Client;
 use crate::cli::dev::stop_signal;
 use crate::cli::{Failure, http, output};
+use raft::util::spawn;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -153,7 +154,7 @@ impl Experiment<'_> {
         let first_round = CancellationToken::new();
         let (seconds, timer, round) = (self.args.seconds, stop.clone(), first_round.clone());
         let _timer = self.args.rounds.is_none().then(|| {
-            AbortOnDropHandle::new(tokio::spawn(async move {
+            AbortOnDropHandle::new(spawn(async move {
                 sleep(Duration::from_secs(seconds.unwrap_or(DEFAULT_SECONDS).into())).await;
                 if seconds.is_none() {
                     round.cancelled().await;

@@ -2,7 +2,7 @@
 
 use super::{Args, NodeProcess, has_booted, members, start, write_pid_file};
 use crate::cli::{Failure, child, http, output};
-use raft::util::on_thread;
+use raft::util::{on_thread, spawn};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -126,7 +126,7 @@ impl Fixture<'_> {
         let mut node =
             start(self.program, self.args, id, &members(self.args)).map_err(|failure| failure.message)?;
         write_pid_file(&mut node, &self.args.data);
-        let booted = node.child.stdout.take().map(|stdout| tokio::spawn(has_booted(stdout)));
+        let booted = node.child.stdout.take().map(|stdout| spawn(has_booted(stdout)));
         self.nodes.push(node);
         self.paused.remove(&id);
         let running = self.nodes.iter().filter(|node| !self.paused.contains(&node.id)).count();

@@ -8,7 +8,8 @@ use super::child::{self, fitting_connection_limit};
 use super::output::{self, shell_word};
 use crate::node::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
 use crate::node::logging::LOG_VARIABLE;
-use futures_util::future::{join_all, select_all};
+use futures_util::future::select_all;
+use raft::util::{join_all, spawn};
 use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -167,7 +168,7 @@ async fn boot(program: &Path, args: &Args, nodes: &mut Vec<NodeProcess>) -> Resu
 async fn has_booted(stdout: ChildStdout) -> bool {
     let mut lines = BufReader::new(stdout).lines();
     let first = lines.next_line().await;
-    tokio::spawn(async move { while let Ok(Some(_)) = lines.next_line().await {} });
+    spawn(async move { while let Ok(Some(_)) = lines.next_line().await {} });
     matches!(first, Ok(Some(_)))
 }
 
@@ -283,7 +284,7 @@ fn restart_missing(program: &Path, args: &Args, nodes: &mut Vec<NodeProcess>) ->
         }
         let mut node = start(program, args, id, &members(args))?;
         if let Some(mut stdout) = node.child.stdout.take() {
-            tokio::spawn(async move { tokio::io::copy(&mut stdout, &mut tokio::io::sink()).await });
+            spawn(async move { tokio::io::copy(&mut stdout, &mut tokio::io::sink()).await });
         }
         write_pid_file(&mut node, &args.data);
         drop(output::line(&format!("node {id} restarted with pid {}", node.child.id().unwrap_or(0))));

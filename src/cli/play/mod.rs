@@ -13,7 +13,9 @@ use super::{Failure, output, output::Format, target::Target};
 use crate::node::client::broker::{Broker, Phase};
 use crate::remoting::wire::codes::{request, result};
 use broker::{CLUSTER, acknowledged_queues};
+use futures_util::FutureExt;
 use indicatif::ProgressBar;
+use raft::util::spawn;
 use serde::Serialize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -119,7 +121,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     for address in args.target.addresses() {
         Client::check(address)?;
         for _ in 0..args.lookups {
-            tasks.spawn(lookups::run_client(address.clone(), simulation.clone()));
+            tasks.spawn(lookups::run_client(address.clone(), simulation.clone()).boxed());
         }
     }
     let running: JoinSet<bool> = brokers.iter().cloned().map(Broker::run).collect();
@@ -166,7 +168,7 @@ async fn run_schedule(args: &Args, simulation: &Simulation, brokers: &[Arc<Broke
                 next_death += die;
                 let broker = random_broker(brokers).clone();
                 broker.set_phase(Phase::Dead);
-                tokio::spawn(async move {
+                spawn(async move {
                     sleep(DOWNTIME).await;
                     broker.set_phase(Phase::Alive);
                 });

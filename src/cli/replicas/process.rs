@@ -7,6 +7,7 @@ use crate::controller::SyncStateSet;
 use crate::remoting::broker_requests::{BrokerHeader, TopicTable};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request, result};
+use futures_util::FutureExt;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -32,10 +33,12 @@ pub(super) fn spawn(shared: &Arc<Shared>, index: usize, tasks: &mut JoinSet<()>)
     for node in &shared.options.nodes {
         let (beating, registering) = (process.clone(), process.clone());
         let (to_beat, to_register) = ([node.clone()], [node.clone()]);
-        tasks.spawn(async move { beating.keep_connected(&to_beat, Job::Heartbeats).await });
-        tasks.spawn(async move { registering.keep_connected(&to_register, Job::Registrations).await });
+        tasks.spawn(async move { beating.keep_connected(&to_beat, Job::Heartbeats).await }.boxed());
+        tasks
+            .spawn(async move { registering.keep_connected(&to_register, Job::Registrations).await }.boxed());
     }
-    tasks.spawn(async move { process.keep_connected(&process.shared.options.nodes, Job::Role).await });
+    tasks
+        .spawn(async move { process.keep_connected(&process.shared.options.nodes, Job::Role).await }.boxed());
 }
 
 /// What a connection is for. Each has its own, because a [`Client`] sends one request at a time.

@@ -5,7 +5,7 @@ use crate::controller::decisions::candidacy::{Objection, may_win, ranked, veto};
 use crate::controller::decisions::observed::{Observed, Presence};
 use crate::controller::{Brokers, Caller, Controller, Error};
 use crate::util::phrases::first_of;
-use futures_util::future::join_all;
+use raft::util::join_all;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use storage::command::Name;

@@ -11,6 +11,7 @@ use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use raft::BoxedStream;
+use raft::util::spawn;
 use std::time::Duration;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -25,7 +26,7 @@ impl HttpResponse {
     /// Describes a non-200 response.
     pub(crate) fn describe(&self, address: &str) -> String {
         // Errors are plain text, except for an unknown path or method.
-        let json: serde_json::Value = serde_json::from_str(&self.body).unwrap_or_default();
+        let json: serde_json::Value = serde_json::from_slice(self.body.as_bytes()).unwrap_or_default();
         let why = json["error"].as_str().or(Some(self.body.trim())).filter(|why| !why.is_empty());
         let why = why.or(self.status.canonical_reason()).unwrap_or_default();
         format!("{address} returned {}: {why}", self.status.as_u16())
@@ -58,7 +59,7 @@ pub(crate) async fn request(
         .header("host", address)
         .header("content-type", "application/json")
         .body(Full::new(Bytes::from(body)))?;
-    let connection = AbortOnDropHandle::new(tokio::spawn(connection));
+    let connection = AbortOnDropHandle::new(spawn(connection));
     let response = sender.send_request(request).await.map_err(|error| -> Error {
         let is_silent = error.is_incomplete_message() || error.is_canceled() || error.is_parse();
         if is_silent { "no HTTP response; is this the node's HTTP port?".into() } else { error.into() }

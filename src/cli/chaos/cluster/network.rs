@@ -6,6 +6,7 @@
 
 use crate::cli::chaos::history::Slot;
 use crate::cli::chaos::recorder::lock;
+use raft::util::spawn;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -63,8 +64,7 @@ impl Network {
             listener.set_nonblocking(true)?;
             let (slots, upstream) = (self.peer_ports.len(), self.peer_ports[slot - 1]);
             let proxy = Proxy { slot, slots, upstream, links: self.links.subscribe() };
-            closed
-                .insert(AbortOnDropHandle::new(tokio::spawn(proxy.serve(TcpListener::from_std(listener)?))));
+            closed.insert(AbortOnDropHandle::new(spawn(proxy.serve(TcpListener::from_std(listener)?))));
         }
         Ok(())
     }
@@ -94,7 +94,7 @@ impl Proxy {
         loop {
             match listener.accept().await {
                 // A connection outlives the port, because its last bytes may still be held.
-                Ok((caller, _)) => drop(tokio::spawn(self.clone().relay(caller))),
+                Ok((caller, _)) => drop(spawn(self.clone().relay(caller))),
                 Err(_) => sleep(Duration::from_millis(50)).await,
             }
         }

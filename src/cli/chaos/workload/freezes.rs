@@ -8,9 +8,9 @@ use crate::remoting::broker_requests::{BrokerHeader, TopicTable};
 use crate::remoting::wire::codes::{request, result};
 use crate::remoting::wire::{Decoder, FLAG_RESPONSE, RemotingCommand, Serialization, encode};
 use bytes::BytesMut;
-use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{StreamExt, stream};
+use raft::util::{join_all, spawn};
 use serde_json::Value;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ pub(super) struct Freezes {
 impl Freezes {
     pub(super) fn start(context: Arc<RunContext>) -> Self {
         let healed = CancellationToken::new();
-        Self { task: AbortOnDropHandle::new(tokio::spawn(run(context, healed.clone()))), healed }
+        Self { task: AbortOnDropHandle::new(spawn(run(context, healed.clone()))), healed }
     }
 
     /// Returns once a broker has been suspended, or has had the time to do so without a fault.
@@ -113,7 +113,7 @@ async fn wake(context: &RunContext, name: &str, port: TcpListener, probed: Vec<T
     let answering = stream::iter(probed)
         .chain(accepted)
         .for_each_concurrent(None, async |mut stream| while answer(&mut stream).await.is_some() {});
-    let _answering = AbortOnDropHandle::new(tokio::spawn(answering));
+    let _answering = AbortOnDropHandle::new(spawn(answering));
     let returned = watch(context, name, true, &mut missed).await;
     Waking { at, missed, returned }
 }

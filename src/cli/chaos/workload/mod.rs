@@ -18,8 +18,10 @@ use crate::remoting::wire::codes::request;
 use brokers::Brokers;
 use controlled::ControlledGroups;
 use freezes::Freezes;
-use futures_util::future::{OptionFuture, join, join_all};
+use futures_util::FutureExt;
+use futures_util::future::{OptionFuture, join};
 use kv::Keys;
+use raft::util::join_all;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use session::{RunContext, Session};
@@ -64,10 +66,10 @@ impl Workload {
         for node in 1..=context.addresses.len() {
             let session = || Session::new(context.clone(), node);
             // A linearizable lookup waits for a leader, and must not hold up the local ones.
-            clients.spawn(look_up(session(), false, LOOKUP_PERIOD));
-            clients.spawn(look_up(session(), true, POLL_PERIOD));
+            clients.spawn(look_up(session(), false, LOOKUP_PERIOD).boxed());
+            clients.spawn(look_up(session(), true, POLL_PERIOD).boxed());
             for _ in 0..KV_CLIENTS_PER_NODE {
-                clients.spawn(kv::run(session(), keys.clone(), StdRng::from_rng(&mut random)));
+                clients.spawn(kv::run(session(), keys.clone(), StdRng::from_rng(&mut random)).boxed());
             }
         }
         let controlled = has_controller.then(|| ControlledGroups::start(context.clone(), random));

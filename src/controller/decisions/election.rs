@@ -112,11 +112,13 @@ fn lose_master(seen: &Observed<'_>, master: i64, reason: ElectionReason) -> Upda
 
 /// Starts an epoch without a master. Brokers ask for an election when they see it.
 pub(in crate::controller) fn without_master(group: &ControlledGroup) -> ControlledGroup {
+    // The next epoch of a restored group may have a running master, which could then not be adopted.
+    let is_restored = matches!(group.phase, GroupPhase::Restored { .. });
     ControlledGroup {
         master: None,
         former_master: group.master,
         notes: GroupNotes { fence: None, ..group.notes.clone() },
-        master_epoch: next_epoch(group),
+        master_epoch: if is_restored { group.master_epoch } else { next_epoch(group) },
         phase: if group.phase == GroupPhase::Imported { GroupPhase::Active } else { group.phase },
         ..group.clone()
     }

@@ -1,7 +1,8 @@
 //! Running masters that this controller did not elect.
 
-use super::{Fleet, in_epoch, three};
+use super::{Fleet, address, in_epoch, three};
 use crate::controller::decisions::{election, recovery};
+use crate::controller::request::GroupRequest;
 use storage::controller::{ControlledGroup, GroupPhase};
 
 #[test]
@@ -65,4 +66,25 @@ fn master_that_registers_its_predecessors_epoch_is_adopted_with_its_own() {
     assert_eq!(adopt(1, [2, 2]), Some(3), "an idle group shows an earlier epoch");
     assert_eq!(adopt(2, [4, 4]), Some(4), "it was elected after the backup");
     assert_eq!(adopt(1, [3, 4]), None, "it has been deposed");
+}
+
+#[test]
+fn losing_the_master_of_a_backup_leaves_its_successors_epoch_free() {
+    let clean = GroupRequest::Clean { ids: [1].into(), even_if_alive: false };
+    let restart = GroupRequest::Register { cluster: "c".into(), id: Some(1), address: address(1) };
+    let sightings = [in_epoch(2, 4), in_epoch(3, 4)];
+    // After an adoption, the next epoch is a thousand ahead.
+    for (request, adopted_epoch) in [(&clean, None), (&clean, Some(3)), (&restart, None)] {
+        let phase = GroupPhase::Restored { revision: 9 };
+        let mut backup = ControlledGroup { phase, master_epoch: 3, ..three() };
+        backup.notes.adopted_epoch = adopted_epoch;
+        let lost = Fleet::new(1, &backup).ask(request, &sightings).update;
+        let lost = lost.map_or_else(|| backup.clone(), |update| update.group);
+        assert_eq!(lost.master.is_none(), matches!(request, GroupRequest::Clean { .. }));
+        assert!(backup.may_become(&lost), "{request:?}");
+        let mut fleet = Fleet::new(1, &lost);
+        fleet.route("c", 2, 0, 4);
+        let adopted = fleet.apply(&sightings, |seen| recovery::adopt_master(seen, 0)).unwrap().group;
+        assert_eq!((adopted.master, adopted.master_epoch), (Some(2), 4), "{request:?}");
+    }
 }

@@ -7,6 +7,7 @@ use crate::controlled::View;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::RouteInfo;
 use storage::command::Name;
+use storage::controller::GroupPhase;
 
 #[derive(Default)]
 pub(crate) struct Epochs {
@@ -42,9 +43,13 @@ impl Epochs {
         let present = table.controlled_groups().map(|(group, _)| group);
         let groups: BTreeSet<Name> = present.chain(self.groups.keys()).cloned().collect();
         for group in groups {
-            let view = View::of(&table.controlled_group(&group));
-            self.announced(&group, &view)?;
-            let revisions = &mut self.groups.get_mut(&group).unwrap().revisions;
+            let state = table.controlled_group(&group);
+            let view = View::of(&state);
+            // A restored group gives no broker a role, and its epochs may be ones that the backup has missed.
+            if !matches!(state.phase, GroupPhase::Restored { .. }) {
+                self.announced(&group, &view)?;
+            }
+            let revisions = &mut self.groups.entry(group.clone()).or_default().revisions;
             let earlier = revisions.range(..=index).next_back().filter(|(_, other)| is_older(&view, other));
             let later = revisions.range(index..).next().filter(|(_, other)| is_older(other, &view));
             if let Some((at, other)) = earlier.or(later) {

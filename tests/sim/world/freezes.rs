@@ -94,7 +94,8 @@ impl World {
             self.calm(Duration::from_secs(3))?;
             // If a registration were due at the waking, that alone would end the next suspension.
             let before = broker.registrations();
-            self.await_check("after it woke", PERIOD, |_| {
+            // The period starts with the answer to a registration, which takes a round trip too.
+            self.await_check("after it woke", PERIOD + Duration::from_secs(1), |_| {
                 (broker.registrations() > before)
                     .then_some(())
                     .ok_or("the default broker does not register".into())

@@ -7,6 +7,7 @@ use crate::invariants::losses::Loss;
 use crate::record::Record;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
+use storage::command::Name;
 
 /// Either end closes a connection after this long without traffic.
 const SILENCE_MAX: Duration = Duration::from_secs(4);
@@ -63,6 +64,13 @@ impl Groups {
             record.lock().in_sync.acknowledged(&replica.shared.group, messages);
             reporters.into_iter().for_each(|id| state.grow_set(id));
         }
+    }
+
+    /// Returns the id of a running master that shows the nodes an earlier epoch than another replica does.
+    pub(crate) fn seemingly_deposed(&self, group: &Name) -> Option<i64> {
+        let latest = self.members(group).map(|replica| replica.state().store.last_epoch().number).max()?;
+        let mut states = self.members(group).map(|replica| replica.state());
+        states.find(|s| s.is_master() && s.settings.hides_epoch && s.store.last_epoch().number < latest)?.id
     }
 
     /// Does what the manual says about the two cases that keep a running slave out of the set. Returns whether there

@@ -83,6 +83,12 @@ impl World {
         let mut has_acted = self.groups.clean_old_ids(&self.table(), self.leader(), &self.outside);
         has_acted |= self.groups.unblock(&self.outside);
         for group in self.groups.names.clone() {
+            let is_restored = self.record.lock().elections.is_restored(&group);
+            if let Some(master) = self.groups.seemingly_deposed(&group).filter(|_| is_restored) {
+                self.elect(self.leader(), group, Some(master), true);
+                has_acted = true;
+                continue;
+            }
             let view = self.record.lock().epochs.newest(&group);
             let is_member = |id: Option<i64>| id.is_some_and(|id| view.set.contains(&id));
             let shortest = self.shortest_trusted_log(&group);

@@ -6,15 +6,15 @@ ARG BINARY_FROM=build
 
 FROM rust:1.95.0-slim-bookworm AS build
 WORKDIR /src
-COPY scripts/install-build-deps.sh scripts/
+COPY scripts/image-build.sh scripts/install-build-deps.sh scripts/
+ARG SKIP_MEMORY_CHECK
 # A context from Windows may lack the executable bit.
+RUN sh scripts/image-build.sh check
 RUN bash scripts/install-build-deps.sh build
 COPY . .
 # For --version, since the context has no .git.
 ARG SOURCE_COMMIT
-# jemalloc runs only with pages of up to the size that it was built for, and some arm64 hosts have 64 KiB.
-RUN if [ "$(uname -m)" = aarch64 ]; then export JEMALLOC_SYS_WITH_LG_PAGE=16; fi \
- && cargo build --release --locked && install -D --strip target/release/raft-namesrv /out/raft-namesrv
+RUN sh scripts/image-build.sh compile && install -D --strip target/release/raft-namesrv /out/raft-namesrv
 COPY LICENSE THIRD-PARTY-NOTICES /out/doc/
 
 # The legacy builder runs this stage too, so it must succeed without the file.

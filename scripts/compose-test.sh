@@ -3,8 +3,9 @@
 # three nodes become healthy, agree, lose their leader, go on, and the restart policy brings it back; `chaos` attaches to
 # them. The users' scripts run with nothing but Docker. Then the same file with docker-compose 1 and the legacy builder.
 #   scripts/compose-test.sh [--compile] [--keep | --help]
-# --compile  compile in the image's build stage, with this machine's Rust toolchain and downloaded crates. Without it, a
-#            stand-in for cargo delivers BIN, which must be in this checkout's target directory (default: the release build)
+# --compile  compile in the image's build stage, with this machine's Rust toolchain and downloaded crates, while all
+#            containers together have 3.5 GiB of memory and no swap. Without it, a stand-in for cargo delivers BIN,
+#            which must be in this checkout's target directory (default: the release build)
 # --keep     leave the working folder, with the daemon's log
 # Runs as root and installs what is missing (scripts/install-build-deps.sh containers compose). The daemon lives in a
 # network namespace of its own, so its bridges, rules and published ports end with it. Both base images are made locally, so
@@ -12,6 +13,7 @@
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 . "$repository/tests/environments/containers.sh"
+. "$repository/tests/environments/memory-limit.sh"
 . "$repository/tests/scripts/image-starts.sh"
 . "$repository/tests/scripts/with-docker.sh"
 
@@ -28,6 +30,7 @@ rust_image=$(sed -n 's/^FROM \(rust:[^ ]*\).*/\1/p' "$repository/Dockerfile")
 cleanup() {
   compose --profile demo down --volumes --timeout 5 >/dev/null 2>&1 || true
   end_containers
+  remove_memory_limit
 }
 trap cleanup EXIT
 
@@ -48,7 +51,7 @@ copy_repository() {
   git -C "$work/tree" init --quiet
   git -C "$work/tree" add --force .
   git -C "$work/tree" -c core.autocrlf=true checkout-index --all --prefix "$clone/"
-  chmod -x "$clone/scripts/install-build-deps.sh"
+  chmod -x "$clone"/scripts/{image-build,install-build-deps}.sh
 }
 
 # --- stand-ins for the rust image
@@ -92,6 +95,9 @@ context_is_complete() {
     [[ $file == */.git/* ]] || ls "$work/src/${file#"$repository"/}" >/dev/null || return
   done
 }
+
+# build_within MEMORY OPTION...: only the legacy builder takes a limit.
+build_within() { DOCKER_BUILDKIT=0 docker build --no-cache --target build --memory "$1" --memory-swap "$1" "${@:2}" "$clone"; }
 
 image_has_licenses() {
   docker run --rm --network none --entrypoint tar raft-namesrv -C /usr/share/doc -cf - raft-namesrv | tar -C "$work" -xf - \
@@ -156,7 +162,7 @@ builds_once() { [ "$(compose config | grep -c '^ *build:')" = 1 ]; }
 
 install_plugin
 copy_repository
-start_any_daemon
+if [ "$compile" = yes ]; then start_daemon_within $((3584 << 20)); else start_any_daemon; fi
 check 'the base image is imported' import_base_image bookworm-slim
 go_on
 if [ "$compile" = yes ]; then
@@ -164,10 +170,15 @@ if [ "$compile" = yes ]; then
 else
   check "a stand-in for $rust_image is made" import_rust_stand_in
 fi
+go_on
 check 'one service builds the image' builds_once
 check 'docker compose up builds it and starts three nodes' compose up --detach
 go_on
-[ "$compile" = yes ] || check 'the build context is complete' context_is_complete
+if [ "$compile" = yes ]; then
+  check '  and the compiler ran under the memory limit' has_used_memory $((2 << 30))
+else
+  check 'the build context is complete' context_is_complete
+fi
 check 'the server runs as a user of its own' [ "$(docker inspect --format '{{.Config.User}}' raft-namesrv)" = raft-namesrv ]
 check 'the image has the licenses' image_has_licenses
 check 'all become healthy' wait_until 60 healthy 1 2 3
@@ -233,6 +244,9 @@ check_scripts_with_docker
 check 'the image is removed' docker rmi raft-namesrv
 # One compilation shows that it works.
 if [ "$compile" = yes ]; then check "a stand-in for $rust_image is made" import_rust_stand_in; fi
+check 'a build with 2 GiB is refused' exits 1 'has 2048 MiB. Give Docker 4 GiB' build_within 2g
+check '  unless the check is skipped' build_within 2g --build-arg SKIP_MEMORY_CHECK=1
+check '  and one with 3 GiB is not' build_within 3g
 check 'docker-compose 1 builds it without BuildKit, and starts the nodes' legacy_compose up --detach
 check '  which become healthy' eventually 60 namesrv status --addr "$(address 1)"
 rm "$DOCKER_CONFIG/cli-plugins/docker-compose"

@@ -34,10 +34,11 @@ start_daemon() {
 }
 
 # A kernel without the iptables modules still has bridges, and Docker's own proxy for published ports.
+# shellcheck disable=SC2120  # only memory-limit.sh passes options
 start_any_daemon() {
-  start_daemon && return
+  start_daemon "$@" && return
   end dockerd
-  start_daemon --iptables=false --ip6tables=false && return
+  start_daemon "$@" --iptables=false --ip6tables=false && return
   die "no Docker daemon starts here: $(tail -n 5 "$work/dockerd.out")"
 }
 
@@ -51,6 +52,7 @@ import_base_image() {
     rm -rf "$work/root"/var/{cache/apt,lib/apt/lists}/* "$work/root"/usr/share/{doc,man,locale}/*
     tar -C "$work/root" -cf "$archive.part" .
     mv "$archive.part" "$archive"
+    rm -rf "$work/root"
   fi
   docker import "$archive" "debian:$1"
 }

@@ -77,12 +77,22 @@ impl World {
                     "the winner of {group} is still a slave, but the switchover returned {done:?}"
                 ));
             }
+            while self.is_election_ahead_of_all_clocks(group) {
+                self.calm(Duration::from_secs(1))?;
+            }
             self.await_alert(&AlertKey::NoMaster)?;
             self.record.occurred(STUCK_WINNER);
         }
         self.groups.replicas[winner].die(true);
         self.groups.replicas[winner].start(&self.outside);
         self.await_groups("after a winner that stayed a slave was restarted")
+    }
+
+    /// A leader that has yet to notice its wrong clock can record an election in the future.
+    fn is_election_ahead_of_all_clocks(&self, group: &Name) -> bool {
+        let now = self.nodes.iter().filter_map(SimNode::node).map(|node| node.runtime().unix_ms()).max();
+        let elected = self.table().controlled_group(group).notes.elected;
+        now.zip(elected).is_some_and(|(now, elected)| now < elected.unix_ms)
     }
 
     fn await_alert(&mut self, key: &AlertKey) -> Result<(), String> {

@@ -73,6 +73,8 @@ struct Process {
     main: JoinHandle<()>,
     /// SIGTERM.
     stop: CancellationToken,
+    /// Follows `stop`, and a failure too.
+    ending: CancellationToken,
     /// Ends the drain, if there is one.
     undrain: Option<CancellationToken>,
 }
@@ -103,9 +105,9 @@ impl SimNode {
         self.is_up() && self.paused_until <= now
     }
 
-    /// Whether a graceful shutdown has begun, after which the node may stop applying entries at any time.
+    /// Whether a shutdown has begun, after which the node may stop applying entries at any time.
     pub(crate) fn is_stopping(&self) -> bool {
-        self.process.as_ref().is_some_and(|process| process.stop.is_cancelled())
+        self.process.as_ref().is_some_and(|process| process.ending.is_cancelled())
     }
 
     /// Returns the Raft node, once it is open.
@@ -239,10 +241,11 @@ impl SimNode {
             dice,
         };
         let stop = CancellationToken::new();
-        let main = host.spawn(starting.run(Arc::clone(&slot), stop.clone()));
+        let ending = stop.child_token();
+        let main = host.spawn(starting.run(Arc::clone(&slot), ending.clone()));
         self.paused_until = now;
         self.record.process_started(now, self.id);
-        self.process = Some(Process { host, node: slot, main, stop, undrain: None });
+        self.process = Some(Process { host, node: slot, main, stop, ending, undrain: None });
     }
 
     pub(crate) fn run_until(&mut self, at: Moment) {
@@ -327,7 +330,7 @@ struct Starting {
 }
 
 impl Starting {
-    async fn run(mut self, slot: RunningSlot, stop: CancellationToken) {
+    async fn run(mut self, slot: RunningSlot, ending: CancellationToken) {
         let mut assembled = match self.start().await {
             Ok(assembled) => assembled,
             Err(error) => return self.failed("failed start", error),
@@ -337,9 +340,10 @@ impl Starting {
         let (id, clock, network) = (self.id, self.clock, Arc::clone(&self.network));
         let (following, followed) = (Arc::clone(&self.record), node.clone());
         tokio::spawn(async move { following.follow(id, followed, clock, &network).await });
-        let failure = stop.run_until_cancelled(node.died()).await;
+        let failure = ending.run_until_cancelled(node.died()).await;
         if let Some(why) = &failure {
             self.failed("exit after a disk error", format!("node {id} died: {why}"));
+            ending.cancel();
         }
         assembled.end(failure.is_some()).await;
     }

@@ -122,21 +122,24 @@ check_mqadmin_changing() {
   check_advice_on_ordered_topics
 }
 
-# as_the_manual_says PAGE COMMAND: runs the page's example of an mqadmin command against this cluster.
+# as_the_manual_says COMMAND: runs the manual's example of an mqadmin command against this cluster.
 as_the_manual_says() {
-  local options
-  read -ra options < <(sed -n "s/^. mqadmin $2 -n a.example:9876 //p" "$repository/docs/$1.md" | tr -d "'")
-  admin success "$2" "${options[@]/broker-a.example:10911/$(broker_address broker-a-0)}"
+  local examples options
+  mapfile -t examples < <(sed -n "s/^. mqadmin $1 -n a.example:9876 //p" "$repository"/docs/*.md | tr -d "'")
+  # Without its options, mqadmin would exit the JVM that all later checks need.
+  [ "${#examples[@]}" = 1 ] || ! echo "the manual has ${#examples[@]} examples of $1 instead of one" || return 1
+  read -ra options <<<"${examples[0]}"
+  admin success "$1" "${options[@]/broker-a.example:10911/$(broker_address broker-a-0)}"
 }
 
 check_advice_on_ordered_topics() {
   local intact='"readQueueNums":16,.*"writeQueueNums":16'
   check 'a topic has 16 queues' admin success updateTopic -t orders -c InteropCluster -r 16 -w 16
-  check '  and is declared as ordered' as_the_manual_says guarantees updateOrderConf
+  check '  and is declared as ordered' as_the_manual_says updateOrderConf
   check '  which leaves its queues' soon has_route orders "$intact"
   check 'updateTopic without numbers' admin success updateTopic -t orders -c InteropCluster -o true
   check '  resets them' soon has_route orders '"readQueueNums":8,'
-  check "  and the manual's repair" as_the_manual_says troubleshoot updateTopic
+  check "  and the manual's repair" as_the_manual_says updateTopic
   check '  brings them back' soon has_route orders "$intact"
   check '  with the entry' admin 'orderConf=\[broker-a:16\]' updateOrderConf -t orders -m get
 }

@@ -41,7 +41,7 @@ use crate::util::counter::Counter;
 use decisions::election::Update;
 use decisions::observed::Observed;
 use decisions::readmissions::Readmissions;
-use decisions::{candidacy, replies, rules, watchdog};
+use decisions::{candidacy, recovery, replies, rules, watchdog};
 use parking_lot::Mutex;
 use raft::{Node, NodeId, ReadError, RequestError};
 use reports::alerts::{self, Troubles};
@@ -259,8 +259,9 @@ impl Controller {
             {
                 // A master queues many proposals, so those that are refused anyway must not wait.
                 let is_behind = |seen: &Observed<'_>, target| {
+                    let seen = recovery::with_missed_replicas(seen, &set.members);
                     set.epoch >= seen.group.set_epoch
-                        && !candidacy::false_newcomers(seen, &set.members, target).is_empty()
+                        && !candidacy::false_newcomers(&seen, &set.members, target).is_empty()
                 };
                 target = self.await_catch_up(broker, NEXT_HEARTBEAT_WITHIN, caller, is_behind).await?;
             }

@@ -209,10 +209,25 @@ pub(in crate::controller) fn force_election(
     election::hold(&seen.with_group(Arc::new(group)), Occasion::Forced { wanted })
 }
 
-/// Returns the group with all running brokers as replicas, and with unused ids and an unused set epoch.
-fn rebuilt(seen: &Observed<'_>, unix_ms: u64) -> ControlledGroup {
+/// Adds the newcomers that an adopted master proposes, if the adoption missed them because no node heard them then.
+/// A running broker never repeats its code 1003, so nothing else would.
+pub(in crate::controller) fn with_missed_replicas<'a>(
+    seen: &Observed<'a>,
+    proposed: &BTreeSet<i64>,
+) -> Observed<'a> {
+    // In any other group, an unknown replica is one that an operator has removed.
+    if seen.group.notes.adopted_epoch.is_none() {
+        return seen.clone();
+    }
+    let newcomers = proposed - &seen.group.sync_state_set;
+    seen.with_group(Arc::new(with_running(seen, |id| newcomers.contains(&id) && !seen.is_alive(id))))
+}
+
+/// Returns the group with the wanted ids as replicas, at the addresses where they are running.
+fn with_running(seen: &Observed<'_>, is_wanted: impl Fn(i64) -> bool) -> ControlledGroup {
     let mut group = (*seen.group).clone();
-    for heartbeat in seen.running_sightings().map(|sighting| &sighting.heartbeat).filter(|h| h.id >= 1) {
+    let heartbeats = seen.running_sightings().map(|sighting| &sighting.heartbeat);
+    for heartbeat in heartbeats.filter(|h| h.id >= 1 && is_wanted(h.id)) {
         if group.is_absent() {
             group.cluster = heartbeat.cluster.clone();
         }
@@ -221,7 +236,14 @@ fn rebuilt(seen: &Observed<'_>, unix_ms: u64) -> ControlledGroup {
             group.replicas.insert(heartbeat.id, replica);
         }
     }
-    group.last_id = group.replicas.keys().copied().fold(group.last_id, i64::max).saturating_add(ID_MARGIN);
+    group.last_id = group.replicas.keys().copied().fold(group.last_id, i64::max);
+    group
+}
+
+/// Returns the group with all running brokers as replicas, and with unused ids and an unused set epoch.
+fn rebuilt(seen: &Observed<'_>, unix_ms: u64) -> ControlledGroup {
+    let mut group = with_running(seen, |_| true);
+    group.last_id = group.last_id.saturating_add(ID_MARGIN);
     // The set epoch follows the clock, so that restoring a backup twice does not repeat one. The margin is for a
     // clock that is wrong.
     let seconds = i32::try_from((unix_ms / 1000).saturating_sub(CLOCK_ORIGIN_S)).unwrap_or(0);

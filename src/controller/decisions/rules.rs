@@ -5,7 +5,7 @@ use super::candidacy::{Target, false_newcomers};
 use super::election::{self, Update};
 use super::observed::{Observed, Presence};
 use super::winner::{NoElection, Occasion};
-use super::{fence, replies, restarts};
+use super::{fence, recovery, replies, restarts};
 use crate::controller::request::{GroupRequest, SyncStateSet};
 use crate::remoting::protocol::Reply;
 use crate::remoting::wire::codes::result;
@@ -91,7 +91,7 @@ pub(in crate::controller) fn decide(
         }
         GroupRequest::AlterSet { master, master_epoch, set } => {
             match check_set(seen, *master, *master_epoch, set) {
-                Ok(()) => admit(seen, set, target),
+                Ok(()) => admit(&recovery::with_missed_replicas(seen, &set.members), set, target),
                 Err(reply) => reply.with("newSyncStateSetEpoch", "0").into(),
             }
         }

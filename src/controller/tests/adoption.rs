@@ -1,8 +1,10 @@
 //! Running masters that this controller did not elect.
 
-use super::{Fleet, address, in_epoch, three};
+use super::{Fleet, address, closed, heard, in_epoch, three};
 use crate::controller::decisions::{election, recovery};
-use crate::controller::request::GroupRequest;
+use crate::controller::request::{GroupRequest, SyncStateSet};
+use crate::liveness::{Heartbeat, Sighting};
+use storage::command::Name;
 use storage::controller::{ControlledGroup, GroupPhase};
 
 #[test]
@@ -87,4 +89,61 @@ fn losing_the_master_of_a_backup_leaves_its_successors_epoch_free() {
         let adopted = fleet.apply(&sightings, |seen| recovery::adopt_master(seen, 0)).unwrap().group;
         assert_eq!((adopted.master, adopted.master_epoch), (Some(2), 4), "{request:?}");
     }
+}
+
+/// Returns a group whose master, replica 1, was adopted while no node heard another replica.
+fn adopted_alone() -> ControlledGroup {
+    let mut fleet =
+        Fleet::new(1, &ControlledGroup { phase: GroupPhase::Restored { revision: 9 }, ..three() });
+    fleet.route("c", 1, 0, 1);
+    fleet.apply(&[heard(1, 0)], |seen| recovery::adopt_master(seen, 0)).unwrap().group
+}
+
+/// Lets the master propose replica `id`. Returns its recorded address afterwards, and whether it is in the set.
+fn propose(group: &ControlledGroup, id: i64, others: &[Sighting]) -> (Option<Name>, bool) {
+    let set = SyncStateSet { members: [1, id].into(), epoch: group.set_epoch };
+    let request = GroupRequest::AlterSet { master: 1, master_epoch: group.master_epoch, set };
+    let decision = Fleet::new(1, group).ask(&request, &[&[heard(1, 0)], others].concat());
+    let after = decision.update.unwrap().group;
+    assert!(group.may_become(&after) && after.replicas.keys().all(|id| *id <= after.last_id));
+    assert_eq!(decision.reply.code == 0, after.sync_state_set.contains(&id));
+    (after.address(id).cloned(), after.sync_state_set.contains(&id))
+}
+
+fn heard_with(id: i64, change: impl Fn(&mut Heartbeat)) -> Sighting {
+    let mut sighting = heard(id, 0);
+    change(&mut sighting.heartbeat);
+    sighting
+}
+
+#[test]
+fn slave_that_was_unheard_at_the_adoption_joins_when_its_master_proposes_it() {
+    let group = adopted_alone();
+    for id in [4, 500] {
+        assert_eq!(
+            propose(&group, id, &[heard(id, 0)]),
+            (Some(address(id)), true),
+            "joined after the backup"
+        );
+    }
+    let successor = heard_with(4, |heartbeat| heartbeat.address = address(2));
+    assert_eq!(propose(&group, 4, &[successor]), (Some(address(2)), true), "replaced a lost store");
+    let moved = heard_with(2, |heartbeat| heartbeat.address = address(7));
+    assert_eq!(propose(&group, 2, &[moved]), (Some(address(7)), true), "moved after the backup");
+}
+
+#[test]
+fn proposal_adds_no_replica_that_is_gone_foreign_or_a_copy() {
+    let group = adopted_alone();
+    let stranger = heard_with(4, |heartbeat| heartbeat.cluster = "other".into());
+    for sighting in [closed(4), heard(5, 0), stranger] {
+        assert_eq!(propose(&group, 4, &[sighting]), (None, false));
+    }
+    assert_eq!(propose(&group, -2, &[heard(-2, 0)]), (None, false), "the member of a fence");
+    let copy = heard_with(2, |heartbeat| heartbeat.address = address(7));
+    assert_eq!(propose(&group, 2, &[heard(2, 0), copy]), (Some(address(2)), true));
+    let empty = heard_with(4, |heartbeat| heartbeat.has_lost_log = true);
+    assert_eq!(propose(&group, 4, &[empty]), (Some(address(4)), false));
+    let elected = ControlledGroup { sync_state_set: [1].into(), last_id: 4, ..three() };
+    assert_eq!(propose(&elected, 4, &[heard(4, 0)]), (None, false), "an operator has removed it");
 }

@@ -61,6 +61,15 @@ impl Disconnects {
         }
     }
 
+    /// Settles a disconnect because of a request on a node's strong session. That request may be a delayed one of a
+    /// dead broker, so the session's own disconnect must count for the same registration.
+    pub(super) fn vouch(&mut self, now: Now, node: NodeId, broker: &BrokerKey, nodes: &mut Nodes) {
+        let Some(pending) = self.pending.get(broker) else { return };
+        let vouched = nodes.view(now, node).vouched.entry(broker.clone()).or_default();
+        *vouched = pending.incarnation.max(*vouched);
+        self.settle(now, broker, nodes);
+    }
+
     /// Requires a new probe for a pending broker, because another of its sessions ended.
     pub(super) fn probe_again(&mut self, broker: BrokerKey) {
         self.pending.entry(broker).and_modify(|pending| pending.probe = None);

@@ -79,7 +79,7 @@ impl Leader {
         if self.disconnects.is_settled_by(broker, at)
             && self.nodes.view(now, node).sessions.get(broker) == Some(&Strength::Strong)
         {
-            self.disconnects.settle(now, broker, &mut self.nodes);
+            self.disconnects.vouch(now, node, broker, &mut self.nodes);
         }
         self.leases.renew(broker, at)
     }
@@ -93,12 +93,18 @@ impl Leader {
             }
             SessionChange::Ended(broker, None, _) => view.sessions.remove(broker),
         };
+        let vouched = match &change {
+            SessionChange::Ended(broker, None | Some(Strength::Weak), _) => view.vouched.remove(broker),
+            _ => None,
+        };
         match change {
             // A weak session delays a removal but does not settle the disconnect: it may have opened earlier
             // and merely been reported later.
             SessionChange::Opened(_, Strength::Weak) => {}
-            SessionChange::Opened(broker, Strength::Strong)
-            | SessionChange::Ended(broker, _, End::ByNode) => {
+            SessionChange::Opened(broker, Strength::Strong) => {
+                self.disconnects.vouch(now, node, &broker, &mut self.nodes);
+            }
+            SessionChange::Ended(broker, _, End::ByNode) => {
                 self.disconnects.settle(now, &broker, &mut self.nodes);
             }
             SessionChange::Ended(broker, _, End::ByPeer) => self.disconnects.probe_again(broker),
@@ -106,7 +112,7 @@ impl Leader {
             SessionChange::Ended(broker, _, End::Disconnect(incarnation)) => {
                 // The node must not mistake the settlement of an earlier disconnect for this one.
                 view.settled.remove(&broker);
-                self.disconnects.set(now, node, broker, incarnation);
+                self.disconnects.set(now, node, broker, incarnation.max(vouched.unwrap_or_default()));
             }
         }
     }

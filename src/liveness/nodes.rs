@@ -8,6 +8,7 @@ use super::{NodeStatus, Strength};
 use raft::NodeId;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
+use storage::Position;
 use storage::route_info::BrokerKey;
 
 /// A node counts as reachable for this long after its last report. This also bounds the wait for its full
@@ -33,6 +34,8 @@ pub(super) struct NodeView {
     votes: Option<bool>,
     /// Each broker's strongest session on the node.
     pub(super) sessions: BTreeMap<BrokerKey, Strength>,
+    /// For each strong session that has settled a disconnect: the registration that the disconnect named.
+    pub(super) vouched: BTreeMap<BrokerKey, Position>,
     pub(super) findings: Findings,
     /// The node's disconnects that were settled since the last reply to it.
     pub(super) settled: BTreeSet<BrokerKey>,
@@ -73,6 +76,7 @@ impl NodeView {
         self.former.push_front((former, now.running + LATE_REPORTS));
         self.former.truncate(FORMER_PROCESSES);
         self.settled.clear();
+        self.vouched.clear();
         self.probe_answered = 0;
         std::mem::take(&mut self.sessions).into_keys().collect()
     }

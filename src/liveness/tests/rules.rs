@@ -345,6 +345,44 @@ fn disconnect_of_old_incarnation_does_not_remove_its_successor() {
     }
 }
 
+/// The broker's last request to one node is delayed. That node has not had its latest registration.
+#[test]
+fn delayed_request_of_a_dead_broker_does_not_keep_it() {
+    for (closed, slow) in [(2, 3), (2, 1), (1, 3)] {
+        for by in [ClosedBy::Peer, ClosedBy::ThisNode] {
+            let mut world = registered(secs(120), &[closed, slow]);
+            world.register(0, secs(120), &[closed]);
+            world.hang(0);
+            world.close(0, closed, ClosedBy::Peer);
+            world.run(ms(300));
+            world.heartbeat(0, slow, Strength::Weak).unwrap();
+            world.run(ms(300));
+            assert!(world.has(0));
+            world.close(0, slow, by);
+            world.run(secs(1));
+            assert_eq!(
+                world.has(0),
+                by == ClosedBy::ThisNode,
+                "closed at {closed}, then by {by:?} at {slow}"
+            );
+        }
+    }
+}
+
+/// Only the session that has settled the successor's disconnect can bring it back.
+#[test]
+fn settled_disconnect_does_not_return_with_the_close_of_a_predecessor() {
+    let mut world = registered(secs(120), &[1]);
+    world.hang(0);
+    world.register(0, secs(120), &[2, 3]);
+    world.close(0, 2, ClosedBy::Peer);
+    world.run(secs(2));
+    world.kill(3);
+    world.close(0, 1, ClosedBy::Peer);
+    world.run(secs(5));
+    assert!(world.has(0));
+}
+
 /// A close only counts as the broker's if a heartbeat arrived after the node began trusting disconnects
 /// again.
 #[test]

@@ -45,6 +45,8 @@ struct Link<'a> {
     in_flight: BTreeMap<i32, (Moment, Purpose)>,
     next_heartbeat: Moment,
     next_registration: Moment,
+    /// A broker sends no registration before its last one is answered, and the nodes rely on that.
+    has_waiting_registration: bool,
 }
 
 impl Shared {
@@ -70,6 +72,7 @@ impl Shared {
                     in_flight: BTreeMap::new(),
                     next_heartbeat: now,
                     next_registration: now + dice.ms(0, 3_000),
+                    has_waiting_registration: false,
                 };
                 let error = link.run(orders).await.unwrap_err();
                 self.log(|| format!("loses its connection to node {node}: {error}"));
@@ -131,7 +134,14 @@ impl Link<'_> {
                     self.send_periodic().await?;
                 }
             }
+            if !self.is_registering() && std::mem::take(&mut self.has_waiting_registration) {
+                self.send(Order::Register).await?;
+            }
         }
+    }
+
+    fn is_registering(&self) -> bool {
+        self.in_flight.values().any(|(_, purpose)| matches!(purpose, Purpose::Registration(_)))
     }
 
     async fn send_periodic(&mut self) -> io::Result<()> {
@@ -153,6 +163,10 @@ impl Link<'_> {
             Order::Close => return Err(io::ErrorKind::ConnectionReset.into()),
             Order::Heartbeat if !self.replica.uses_controller() => return Ok(()),
             Order::Register if self.replica.state().process.is_stopping => return Ok(()),
+            Order::Register if self.is_registering() => {
+                self.has_waiting_registration = true;
+                return Ok(());
+            }
             Order::Heartbeat => return self.client.send(&self.replica.heartbeat()).await,
             Order::Register => {
                 self.next_registration = now + REGISTRATION_INTERVAL;

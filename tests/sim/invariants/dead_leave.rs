@@ -6,7 +6,7 @@
 //! distrust disconnects.
 //!
 //! In any case, a dead broker is removed when its lease expires ([`lease_model`](crate::lease_model)).
-//! Successive leaders share one time budget for that removal.
+//! Successive leaders share one time budget for that removal, which runs only while they have a majority.
 
 use crate::host::Moment;
 use crate::lease_model::LeaseModel;
@@ -124,7 +124,9 @@ impl Observations {
             died.map(|(key, death)| (key.clone(), (death.timeout, last_heartbeat(key, death)))).collect();
         dead.leases.set_dead_brokers(&died);
         dead.leases.step(interval, leader, &self.reachability);
-        let Some((leader, _)) = leader else { return };
+        let has_majority =
+            |node| self.reachability.connectivity(node).is_some_and(|(_, own)| own.has_majority);
+        let Some((leader, _)) = leader.filter(|(leader, _)| has_majority(*leader)) else { return };
         let present = self.present.get(&leader);
         let in_table = |key: &&BrokerKey| present.is_some_and(|present| present.contains(*key));
         let overdue: Vec<BrokerKey> = dead.leases.expired().filter(in_table).cloned().collect();

@@ -112,7 +112,13 @@ impl InSync {
                 continue;
             }
             let is_forced = self.forced.get(group) > Some(&message.epoch);
-            message.risk = message.risk.or_else(|| unpreventable(message, &members, is_forced));
+            // A slave outside the set follows a returning master too.
+            let is_cut = replicas.iter().any(|state| state.store.flaw == Some(Loss::ShorterLog))
+                && !replicas.iter().any(|state| message.is_on(state));
+            message.risk = message
+                .risk
+                .or_else(|| unpreventable(message, &members, is_forced))
+                .or(is_cut.then_some(Loss::ShorterLog));
             let must_have = |state: &State| {
                 state.store.flaw.is_none() || master.is_some_and(|master| master.id == state.id)
             };

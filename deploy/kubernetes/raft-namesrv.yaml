@@ -126,7 +126,7 @@ spec:
                   app.kubernetes.io/instance: "raft-namesrv"
       containers:
         - name: raft-namesrv
-          image: raft-namesrv:0.1.3
+          image: raft-namesrv:0.1.4
           imagePullPolicy: IfNotPresent
           args: [serve]
           # Commands such as `backup FILE` write here.

@@ -38,7 +38,8 @@ use crate::remoting::protocol::Reply;
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::result::SUCCESS;
 use crate::util::counter::Counter;
-use decisions::election::Update;
+use decisions::election::{self, Update};
+use decisions::loss_policy::LossPolicies;
 use decisions::observed::Observed;
 use decisions::readmissions::Readmissions;
 use decisions::{candidacy, recovery, replies, rules, watchdog};
@@ -53,7 +54,7 @@ use storage::command::{Name, Origin};
 use storage::controller::{Decided, ElectionReason, GroupChange, UpdateGroup};
 use storage::runtime::Runtime;
 use storage::{Command, Outcome, RouteInfo};
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep};
 
 /// How long an election waits for the first heartbeat of the broker that asked for it. The broker sends the two
@@ -72,6 +73,9 @@ pub(crate) struct Controller {
     runtime: Arc<dyn Runtime>,
     troubles: Mutex<Troubles>,
     readmissions: Mutex<Readmissions>,
+    loss_policies: Mutex<LossPolicies>,
+    /// Wakes [`Controller::ask_members`].
+    question_queued: Notify,
     /// The findings of [`Controller::watch_stopping_masters`] that the leader's task has yet to take.
     closed_masters: Mutex<watchdog::MasterTimes>,
     outbox: mpsc::Sender<Notice>,
@@ -137,6 +141,8 @@ impl Controller {
             runtime,
             troubles: Mutex::default(),
             readmissions: Mutex::default(),
+            loss_policies: Mutex::default(),
+            question_queued: Notify::new(),
             closed_masters: Mutex::default(),
             outbox,
             notices: Mutex::new(Some(notices)),
@@ -195,6 +201,7 @@ impl Controller {
         let mut seen = Observed::new(table, broker, survey);
         seen.claim = self.troubles.lock().claims.of(&seen, self.runtime.unix_ms());
         seen.readmitted = self.readmissions.lock().follow(broker, &seen.group, Instant::now());
+        seen.loss_policy = self.loss_policies.lock().of(&seen, Instant::now());
         seen
     }
 
@@ -294,7 +301,7 @@ impl Controller {
     }
 
     /// Decides on a group's current state and commits the resulting update. Starts over if the group changes
-    /// in between.
+    /// in between, or if the decision had to do without its loss policy.
     async fn transact<T>(
         &self,
         broker: &Name,
@@ -312,6 +319,16 @@ impl Controller {
             let survey = self.survey(brokers, deadline).await?;
             let seen = self.observe(&table, broker, &survey);
             let (result, update) = decide(&seen);
+            if election::without_winner(&seen, update.as_ref())
+                .is_some_and(|seen| self.ask_for_loss_policy(&seen))
+            {
+                if Instant::now() >= deadline {
+                    let why = format!("the replicas of {broker} have not told their settings yet; try again");
+                    return Err(Error::Refused(why));
+                }
+                sleep(RETRY_DELAY).await;
+                continue;
+            }
             let Some(update) = update else { return Ok(result) };
             if !seen.group.may_become(&update.group) {
                 return Err(Error::Refused(format!("the epochs of {broker} are exhausted")));

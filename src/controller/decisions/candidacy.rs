@@ -110,7 +110,7 @@ pub(in crate::controller) fn veto(seen: &Observed<'_>, id: i64) -> Result<(), Ob
         return Err(Objection::LostLog);
     }
     restarts::hold(seen, id).map_or(Ok(()), |doubt| Err(Objection::Restarted(doubt)))?;
-    shortfall::of(seen, id).map_or(Ok(()), |certainty| Err(Objection::Short(certainty)))?;
+    shortfall::veto(seen, id).map_or(Ok(()), |certainty| Err(Objection::Short(certainty)))?;
     // Last, because it passes by itself. A restart has ended the sends.
     if seen.readmitted.contains(&id) && !seen.has_restarted(id) { Err(Objection::Readmitted) } else { Ok(()) }
 }

@@ -3,7 +3,7 @@
 use super::candidacy::ranked;
 use super::observed::Observed;
 use super::restarts;
-use super::shortfall::{self, Shortfall};
+use super::shortfall;
 use super::winner::{self, NoElection, Occasion, has_living_member};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -50,7 +50,7 @@ fn elect(seen: &Observed<'_>, id: i64, reason: ElectionReason) -> Update {
         reason,
         is_unclean: reason != ElectionReason::First && !before.sync_state_set.contains(&id)
             || restarts::is_unclean(seen, id)
-            || shortfall::of(seen, id) >= Some(Shortfall::Likely)
+            || shortfall::is_unclean(seen, id)
             || may_go_on_without(seen, id),
         candidates: ranked(seen),
     };
@@ -86,6 +86,23 @@ pub(super) fn record_restart(seen: &Observed<'_>, id: i64) -> Option<Update> {
         hold(seen, Occasion::MasterRestarted)
             .unwrap_or_else(|_| lose_master(seen, id, ElectionReason::Restarted)),
     )
+}
+
+/// Returns the group as the rules saw it when they elected nobody, or `None` if `update` is no such outcome.
+pub(in crate::controller) fn without_winner<'a>(
+    seen: &Observed<'a>,
+    update: Option<&Update>,
+) -> Option<Observed<'a>> {
+    match update.map(|update| &update.change) {
+        None => Some(seen.clone()),
+        // Until its restart is recorded, a master can still look alive.
+        Some(GroupChange::MasterLost { id, reason: ElectionReason::Restarted, .. }) => {
+            let mut group = (*seen.group).clone();
+            group.notes.restarted.insert(*id);
+            Some(seen.with_group(Arc::new(group)))
+        }
+        Some(_) => None,
+    }
 }
 
 /// Replaces a dead master, or records that the group has none. Does nothing while no replica is running, so

@@ -3,6 +3,7 @@
 //! - `observed`: which replicas are alive, and whether a group's state can be trusted.
 //! - `claims`, `readmissions`, `hidden_topics`: what this node has seen of changes of role.
 //! - `replacement`, `departure`, `candidacy`, `restarts`, `shortfall`: whether a master may be replaced, and whether a replica may win.
+//! - `loss_policy`: whether a group waits for messages that its members lack.
 //! - `winner`, `election`, `fence`, `recovery`: who wins, and what that does to a group.
 //! - `rules`, `replies`: the answers to brokers' requests.
 //! - `watchdog`, `newcomers`, `notifier`: what the leader does without a request.
@@ -13,6 +14,7 @@ pub(super) mod departure;
 pub(super) mod election;
 pub(super) mod fence;
 pub(super) mod hidden_topics;
+pub(super) mod loss_policy;
 pub(super) mod newcomers;
 pub(super) mod notifier;
 pub(super) mod observed;

@@ -40,6 +40,18 @@ pub(in crate::controller) struct Observed<'a> {
     pub(in crate::controller) claim: Option<Claim>,
     /// The former masters that have only just returned to the set.
     pub(in crate::controller) readmitted: BTreeSet<i64>,
+    pub(in crate::controller) loss_policy: LossPolicy,
+}
+
+/// What a group wants if its members lack confirmed messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::controller) enum LossPolicy {
+    /// This node has not asked lately, or is asking now.
+    Unknown,
+    /// A surviving replica has said `allAckInSyncStateSet=true`.
+    Wait,
+    /// None has, perhaps because none answered.
+    Elect,
 }
 
 impl<'a> Observed<'a> {
@@ -55,6 +67,7 @@ impl<'a> Observed<'a> {
             is_partial,
             claim: None,
             readmitted: BTreeSet::new(),
+            loss_policy: LossPolicy::Unknown,
         }
     }
 

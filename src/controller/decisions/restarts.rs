@@ -3,7 +3,7 @@
 
 use super::observed::Observed;
 use crate::liveness::Heartbeat;
-use storage::controller::{Candidate, GroupPhase};
+use storage::controller::{Candidate, ControlledGroup, GroupPhase};
 use storage::deliberate_bug::Bug;
 
 /// How many heartbeat timeouts a restarted member waits for the other replicas.
@@ -87,15 +87,19 @@ fn doubt(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
             && (is_member(*other)
                 || (group.sync_state_set.len() == 1 || own <= 0) && !is_replaced(seen, *other))
     });
-    // Losing the master started the current epoch. A longer log of an earlier master may be an unacknowledged tail.
-    let last_epoch = group.notes.adopted_epoch.unwrap_or(group.master_epoch - 1);
+    // A longer log of an earlier master may be an unacknowledged tail.
     let counts = |h: &&Heartbeat| {
-        h.max_offset > own && (is_member(h.id) || h.epoch >= last_epoch || may_have_shrunk(seen, id))
+        h.max_offset > own && (is_member(h.id) || h.epoch >= last_epoch(group) || may_have_shrunk(seen, id))
     };
     let longest =
         others.clone().filter_map(|other| seen.returned(other)).filter(counts).max_by_key(|h| h.max_offset);
     let longer = longest.map(|h| Doubt::LongerLog(h.id));
     longer.or_else(|| others.clone().find(|other| seen.returned(*other).is_none()).map(Doubt::Missing))
+}
+
+/// Returns the epoch of the last master of a group that has none. Losing the master started the current epoch.
+pub(super) fn last_epoch(group: &ControlledGroup) -> i32 {
+    group.notes.adopted_epoch.unwrap_or(group.master_epoch - 1)
 }
 
 /// Returns whether a newer id has returned at a replica's address, as after the replacement of its disk.

@@ -1,10 +1,12 @@
 //! Members of the SyncStateSet that lack messages which the master has confirmed. A master after 5.3.3 drops a slave
-//! and acknowledges without it, even if it cannot tell the controller.
+//! and acknowledges without it, even if it cannot tell the controller. Only a group that has asked for it waits for those
+//! messages; see [`super::loss_policy`].
 //!
 //! Under load, a slave's last heartbeat nearly always ends before the master's confirmed offset. So offsets are compared
 //! only once the master is gone, and only a clearly newer heartbeat proves anything.
 
-use super::observed::Observed;
+use super::observed::{LossPolicy, Observed};
+use super::restarts::last_epoch;
 use crate::liveness::{Link, Sighting};
 use std::time::Duration;
 use storage::controller::ControlledGroup;
@@ -28,8 +30,30 @@ pub(in crate::controller) fn of(seen: &Observed<'_>, id: i64) -> Option<Shortfal
     let is_gone = |master: &i64| !seen.is_alive(*master) || seen.has_restarted(*master);
     let master =
         group.master.filter(|master| *master != id && group.sync_state_set.contains(&id)).filter(is_gone)?;
+    measure(seen, id, master, group.master_epoch)
+}
+
+/// Returns the shortfall that keeps a member from winning.
+pub(super) fn veto(seen: &Observed<'_>, id: i64) -> Option<Shortfall> {
+    of(seen, id).filter(|_| seen.loss_policy != LossPolicy::Elect)
+}
+
+/// Returns whether the election of this replica must be reported as a loss of confirmed messages.
+pub(super) fn is_unclean(seen: &Observed<'_>, id: i64) -> bool {
+    let group = &*seen.group;
+    if group.master.is_some() {
+        return of(seen, id)
+            .is_some_and(|it| it >= Shortfall::Likely || seen.loss_policy == LossPolicy::Elect);
+    }
+    // The last master may be back, so the order of the heartbeats proves nothing.
+    let last = group.former_master.filter(|last| *last != id && seen.has_current_offset(id));
+    last.is_some_and(|last| measure(seen, id, last, last_epoch(group)).is_some())
+}
+
+/// Compares a replica's log with what `master` has confirmed in `epoch`.
+fn measure(seen: &Observed<'_>, id: i64, master: i64, epoch: i32) -> Option<Shortfall> {
     // Another epoch's offset may belong to a tail that was cut since.
-    let current = seen.sightings_of(master).filter(|s| s.heartbeat.epoch == group.master_epoch);
+    let current = seen.sightings_of(master).filter(|s| s.heartbeat.epoch == epoch);
     let (confirmed, age) = current.filter_map(|s| Some((s.heartbeat.confirmed?, s.age))).max()?;
     if seen.sightings_of(id).any(|s| s.heartbeat.max_offset >= confirmed) {
         return None;
@@ -53,9 +77,10 @@ fn certainty(sighting: &Sighting, lead: Duration) -> Shortfall {
     }
 }
 
-/// Returns the group as the master's own change of the set would have left it, if a member is certainly short.
+/// Returns the group as the master's own change of the set would have left it, if it waits and a member is
+/// certainly short.
 pub(super) fn drop_members(seen: &Observed<'_>) -> Option<ControlledGroup> {
-    let mut group = (*seen.group).clone();
+    let mut group = (seen.loss_policy == LossPolicy::Wait).then(|| (*seen.group).clone())?;
     group.sync_state_set.retain(|id| of(seen, *id) != Some(Shortfall::Certain));
     group.notes.restarted.retain(|id| group.sync_state_set.contains(id));
     group.set_epoch = group.set_epoch.checked_add(1)?;

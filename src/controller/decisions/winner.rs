@@ -141,9 +141,15 @@ fn designated(seen: &Observed<'_>, wanted: Option<i64>, requested: Option<Target
         }
         None => successor(seen),
     };
-    let is_awaited = |c: &Candidate| veto(seen, c.id) == Err(candidacy::Objection::Readmitted);
-    if let (None, None, Some(awaited)) = (wanted, winner, ranked(seen).into_iter().find(is_awaited)) {
-        return Err(NoElection::Unfit(awaited.id, candidacy::Objection::Readmitted));
+    if (wanted, winner) == (None, None) {
+        // The caller waits for these to pass.
+        for candidate in ranked(seen) {
+            if let Err(why @ (candidacy::Objection::Readmitted | candidacy::Objection::Short(_))) =
+                veto(seen, candidate.id)
+            {
+                return Err(NoElection::Unfit(candidate.id, why));
+            }
+        }
     }
     let reason =
         if seen.group.phase == GroupPhase::New { ElectionReason::First } else { ElectionReason::Designated };

@@ -77,7 +77,7 @@ impl Controller {
             if term.take_if(|term| !is_active || term.number != state.term).is_some() {
                 self.troubles.lock().set_findings(&[], &[]);
             }
-            self.follow_readmissions();
+            self.follow_groups();
             if is_active {
                 self.pass(term.get_or_insert_with(|| self.begin_term(state.term))).await;
             }
@@ -90,8 +90,12 @@ impl Controller {
     }
 
     /// Any node may have to hold the next election.
-    fn follow_readmissions(&self) {
+    fn follow_groups(&self) {
         let (table, now) = (self.node.table(), Instant::now());
+        self.loss_policies.lock().retain(|broker, epoch| {
+            let group = table.controlled_group(broker);
+            !group.is_absent() && group.master_epoch <= epoch
+        });
         let mut readmissions = self.readmissions.lock();
         readmissions.retain(|broker| !table.controlled_group(broker).is_absent());
         for (broker, group) in table.controlled_groups() {
@@ -161,6 +165,7 @@ impl Controller {
         updates.extend(term.watchdog.decide(&suspects, pass));
         self.troubles.lock().set_findings(&term.watchdog.dead_masters, &term.watchdog.held);
         for seen in &suspects {
+            self.ask_for_loss_policy(seen);
             self.notify(term, seen, pass.now);
         }
         if updates.is_empty() {

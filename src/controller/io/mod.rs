@@ -1,13 +1,15 @@
 //! The parts that wait: for surveys, for Raft and for brokers. They leave the rules to [`super::decisions`].
 //!
 //! - `leader`: the leader's task.
-//! - `brokers`: the questions to brokers, which `inquiry`, `topics`, `topic_watch`, `fence_probe` and `stopping_masters` ask.
+//! - `brokers`: the questions to brokers, which `inquiry`, `topics`, `topic_watch`, `fence_probe`, `loss_policy` and
+//!   `stopping_masters` ask.
 //! - `operations`, `switchover`, `maintenance`: an operator's commands.
 
 pub(super) mod brokers;
 pub(super) mod fence_probe;
 pub(super) mod inquiry;
 pub(super) mod leader;
+pub(super) mod loss_policy;
 pub(super) mod maintenance;
 pub(super) mod operations;
 pub(super) mod stopping_masters;

@@ -4,6 +4,7 @@ use crate::controller::decisions::candidacy::{Objection, Target};
 use crate::controller::decisions::election::{self, Update};
 use crate::controller::decisions::observed::Observed;
 use crate::controller::decisions::recovery::{self, ForeignGroup};
+use crate::controller::decisions::shortfall::Shortfall;
 use crate::controller::decisions::winner::{NoElection, Occasion};
 use crate::controller::reports::hidden::HiddenTopic;
 use crate::controller::reports::status::GroupStatus;
@@ -23,6 +24,12 @@ impl Controller {
         brokers.sort_unstable();
         brokers.dedup();
         let survey = self.survey(&brokers, deadline).await?;
+        let lacks_policy = |broker: &&Name| self.ask_for_loss_policy(&self.observe(&table, broker, &survey));
+        let mut asked: Vec<&Name> = brokers.iter().filter(lacks_policy).collect();
+        while !asked.is_empty() && Instant::now() + RETRY_DELAY < deadline {
+            sleep(RETRY_DELAY).await;
+            asked.retain(lacks_policy);
+        }
         let status = |broker: &Name| {
             let status = GroupStatus::of(&self.observe(&table, broker, &survey), self.runtime.unix_ms());
             let hidden_topics = HiddenTopic::all(&self.troubles.lock().hidden, &table, broker).collect();
@@ -64,7 +71,10 @@ impl Controller {
         self.await_catch_up(broker, NEXT_HEARTBEAT_WITHIN, caller, |seen, target| {
             matches!(
                 election::hold(seen, Occasion::Designated { wanted, target }),
-                Err(NoElection::Unfit(_, Objection::Behind(_) | Objection::Readmitted))
+                Err(NoElection::Unfit(
+                    _,
+                    Objection::Behind(_) | Objection::Readmitted | Objection::Short(Shortfall::Unknown)
+                ))
             )
         })
         .await
@@ -84,6 +94,7 @@ impl Controller {
         loop {
             let survey = self.survey(std::slice::from_ref(broker), caller.deadline).await?;
             let seen = self.observe(&table, broker, &survey);
+            self.ask_for_loss_policy(&seen);
             target = target.or_else(|| Target::of(&seen));
             if !is_behind(&seen, target) || Instant::now() >= until {
                 return Ok(target);

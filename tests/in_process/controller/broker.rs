@@ -52,6 +52,10 @@ pub(crate) struct Identity {
     pub(crate) version: i32,
     /// Whether it refuses all questions, as with ACL 1.0.
     pub(crate) refuses: bool,
+    /// Whether it leaves all questions unanswered, with their connections open.
+    pub(crate) ignores: bool,
+    /// How often it was asked for its settings.
+    pub(crate) asked: usize,
     pub(crate) settings: &'static str,
     /// The topics in its answer to code 21, with their numbers of queues.
     pub(crate) topics: &'static [(&'static str, u8)],
@@ -71,6 +75,8 @@ impl Identity {
             in_sync_slaves: None,
             version: 513,
             refuses: false,
+            ignores: false,
+            asked: 0,
             topics: &[],
             settings: "allAckInSyncStateSet=true\nminInSyncReplicas=2\ninSyncReplicas=1\n",
             timeout,
@@ -505,11 +511,17 @@ async fn receive_notices(
     identity: Arc<Mutex<Identity>>,
     received: mpsc::UnboundedSender<RemotingCommand>,
 ) {
+    let mut ignored = Vec::new();
     while let Ok((stream, _)) = port.accept().await {
         let Ok(mut connection) = Connection::new(stream) else { continue };
         match connection.next().await {
             Ok(request) if !request.is_oneway() => {
+                identity.lock().unwrap().asked += usize::from(request.code == GET_BROKER_CONFIG);
                 let me = identity.lock().unwrap().clone();
+                if me.ignores {
+                    ignored.push(connection);
+                    continue;
+                }
                 let body = match request.code {
                     _ if me.refuses => String::new(),
                     GET_BROKER_CONFIG => me.settings.to_owned(),

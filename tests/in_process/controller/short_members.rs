@@ -7,14 +7,14 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// The brokers' default.
-const TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 
-async fn reach(replica: &Replica, offset: i64) {
+pub(super) async fn reach(replica: &Replica, offset: i64) {
     replica.update(|me| (me.max_offset, me.confirm_offset) = (offset, offset)).await;
 }
 
 /// Returns a group whose master has confirmed 200 bytes, of which the slaves have 100.
-async fn short_group<const N: usize>(nodes: &[Node]) -> [Replica; N] {
+pub(super) async fn short_group<const N: usize>(nodes: &[Node]) -> [Replica; N] {
     let group: [Replica; N] = broker::group(&addresses(nodes), NAME, TIMEOUT).await;
     for replica in &group {
         reach(replica, 100).await;
@@ -24,11 +24,11 @@ async fn short_group<const N: usize>(nodes: &[Node]) -> [Replica; N] {
     group
 }
 
-fn last_election(node: &Node) -> (i64, bool) {
+pub(super) fn last_election(node: &Node) -> (i64, bool) {
     elections(node).pop().map(|won| (won.id, won.is_unclean)).unwrap()
 }
 
-async fn restart(master: &Replica) {
+pub(super) async fn restart(master: &Replica) {
     master.done(&master.identity().register()).await;
     master.resume().await;
     master.ask(&master.identity().elect()).await;

@@ -1,0 +1,65 @@
+//! Asks the members of a group for the setting that decides its [`loss_policy`].
+
+use super::brokers::{self, Brokers};
+use crate::controller::Controller;
+use crate::controller::decisions::loss_policy::{self, Question};
+use crate::controller::decisions::observed::Observed;
+use futures_util::StreamExt;
+use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
+use std::time::Duration;
+use storage::command::Name;
+use tokio::time::{Instant, sleep, timeout};
+
+/// The group has no working master meanwhile.
+const ANSWER_WAIT: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+const GROUPS_AT_ONCE_MAX: usize = 64;
+
+impl Controller {
+    /// Has a group asked if a rule needs its policy. Returns whether that is so.
+    pub(in crate::controller) fn ask_for_loss_policy(&self, seen: &Observed<'_>) -> bool {
+        let is_needed = loss_policy::is_needed(seen);
+        if is_needed {
+            self.loss_policies.lock().ask(seen);
+            self.question_queued.notify_one();
+        }
+        is_needed
+    }
+
+    /// Sends the questions. Runs until the future is dropped.
+    pub(crate) async fn ask_members(&self, brokers: &dyn Brokers) {
+        let mut open = FuturesUnordered::new();
+        loop {
+            let queued = std::iter::from_fn(|| self.loss_policies.lock().next_question());
+            let room = GROUPS_AT_ONCE_MAX - open.len();
+            open.extend(queued.take(room).map(|question| self.ask_group(brokers, question)));
+            tokio::select! {
+                biased;
+                Some(()) = open.next() => {}
+                () = self.question_queued.notified() => {}
+            }
+        }
+    }
+
+    async fn ask_group(&self, brokers: &dyn Brokers, question: Question) {
+        let said =
+            join_all(question.members.values().map(|address| awaits_whole_set(brokers, address))).await;
+        self.loss_policies.lock().note(&question, &said, Instant::now());
+    }
+}
+
+/// Tries repeatedly, because one refused connection should not cost a group its messages.
+async fn awaits_whole_set(brokers: &dyn Brokers, address: &Name) -> Option<bool> {
+    let attempts = async {
+        loop {
+            match brokers::settings(brokers, address).await {
+                Some(settings) => return settings.awaits_whole_set,
+                None => sleep(RETRY_DELAY).await,
+            }
+        }
+    };
+    let said = timeout(ANSWER_WAIT, attempts).await.ok();
+    tracing::debug!(%address, ?said, "asked a member for allAckInSyncStateSet");
+    said
+}

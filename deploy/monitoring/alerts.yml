@@ -170,7 +170,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A broker name of {{ $labels.job }} has only slaves, so it takes no messages."
-          description: "raft-namesrv brokers shows which one lacks id 0; start its master."
+          description: "raft-namesrv brokers shows which one lacks id 0; start its master. In controller mode, read raft-namesrv controller status first."
 
       - alert: NamesrvBrokerLost
         expr: |
@@ -242,7 +242,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A controlled broker group of {{ $labels.job }} has no living master."
-          description: "raft-namesrv controller status says why."
+          description: "raft-namesrv controller status says why. If the last master's disk or power has failed, stop its slaves before you start it, and start them right after it."
 
       - alert: NamesrvGroupSingleCopy
         expr: |
@@ -259,7 +259,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "A master of {{ $labels.job }} was elected from outside the SyncStateSet; messages may be lost."
+          summary: "A master of {{ $labels.job }} won an unclean election; messages may be lost."
           description: "raft-namesrv why BROKER shows the offsets of the candidates."
 
       - alert: NamesrvFailoverSuspended

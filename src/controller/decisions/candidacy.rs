@@ -58,7 +58,8 @@ impl Objection {
                 format!("has restarted with a shorter log than replica {other}; elect that one")
             }
             Self::Short(Shortfall::Certain) => {
-                "lacks messages that the master has confirmed; start that master, or another replica".to_owned()
+                "lacks messages that the master has confirmed; start another replica, or that master unless its disk \
+                 or power has failed".to_owned()
             }
             Self::Short(_) => {
                 "has not shown yet that it has all messages that the master has confirmed; wait for its heartbeats".to_owned()

@@ -1,5 +1,6 @@
 //! The controller's alerts.
 
+use super::SAFE_RETURN;
 use super::hidden::HiddenTopic;
 use crate::controller::decisions::claims::Claims;
 use crate::controller::decisions::hidden_topics::HiddenTopics;
@@ -213,8 +214,9 @@ impl Summary {
             self.hidden_topics.iter().map(|hidden| format!("`{}`", hidden.command)).collect();
         let hidden_advice =
             format!("Run {}. `raft-namesrv controller status` lists all", commands.join(", "));
+        let no_master_advice = format!("{STATUS}. {SAFE_RETURN}");
         let texts = [
-            ("no living master", STATUS),
+            ("no living master", no_master_advice.as_str()),
             (
                 "only the master is in sync, so no failover is possible",
                 "See `raft-namesrv controller status`. `mqadmin cleanBrokerMetadata -a NODE_ADDRESS -c CLUSTER -bn NAME -b ID` removes a replica that is gone for good",

@@ -1,5 +1,6 @@
 //! Each group's status, as operators see it.
 
+use super::SAFE_RETURN;
 use super::hidden::HiddenTopic;
 use crate::controller::decisions::candidacy::{self, ranked, veto};
 use crate::controller::decisions::observed::{Claim, Observed, Presence};
@@ -13,6 +14,7 @@ use storage::directives::{ALL_GROUPS, Directive};
 use storage::route_info::Given;
 
 const STOPPING: &str = "stopping";
+const ELECTING: &str = "electing";
 
 /// A group in `GET /api/v1/controller`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,8 +110,10 @@ impl GroupStatus {
             replicas: replicas.collect(),
             maintenance: maintenance(seen),
             hidden_topics: Vec::new(),
-            problem: problem(seen, unix_ms)
-                .map(|(code, text)| Problem { code: code.to_owned(), text: text + &removal_advice(seen) }),
+            problem: problem(seen, unix_ms).map(|(code, text)| Problem {
+                code: code.to_owned(),
+                text: text + &return_advice(seen, code) + &removal_advice(seen),
+            }),
         }
     }
 }
@@ -131,6 +135,18 @@ fn maintenance(seen: &Observed<'_>) -> Vec<Maintenance> {
         })
     };
     pauses.into_iter().chain(seen.group.replicas.keys().flat_map(of_replica)).filter_map(describe).collect()
+}
+
+/// Applies while a group waits with a dead master and running slaves, whatever it waits for.
+fn return_advice(seen: &Observed<'_>, code: &str) -> String {
+    let group = &*seen.group;
+    let is_last_master_dead = group.master.or(group.former_master).is_some_and(|id| !seen.is_alive(id));
+    let is_waiting = group.phase == GroupPhase::Active && code != ELECTING && !seen.is_outdated();
+    if is_waiting && is_last_master_dead && group.replicas.keys().any(|id| seen.is_alive(*id)) {
+        format!(". {SAFE_RETURN}")
+    } else {
+        String::new()
+    }
 }
 
 /// The controller keeps a group that was retired, and its problem with it.
@@ -201,14 +217,14 @@ fn problem(seen: &Observed<'_>, unix_ms: u64) -> Option<(&'static str, String)> 
             let (id, why) = vetoed?;
             let code = match why {
                 candidacy::Objection::Restarted(Doubt::Missing(_)) => "awaiting-replicas",
-                candidacy::Objection::Readmitted | candidacy::Objection::Short(Shortfall::Unknown | Shortfall::Likely) => return Some(("electing", why.explain(seen.broker, id))),
+                candidacy::Objection::Readmitted | candidacy::Objection::Short(Shortfall::Unknown | Shortfall::Likely) => return Some((ELECTING, why.explain(seen.broker, id))),
                 candidacy::Objection::Excluded => "excluded",
                 _ => "log-lost",
             };
             (code, format!("{}. {FORCE}", why.explain(seen.broker, id)))
         }
         (GroupPhase::Active, None) if is_any_member_alive => {
-            ("electing", "an in-sync replica is back; its broker asks for an election within 5 s".to_owned())
+            (ELECTING, "an in-sync replica is back; its broker asks for an election within 5 s".to_owned())
         }
         (GroupPhase::Active, Some(_)) if is_any_member_alive => {
             let text = match may_replace(seen, None) {
@@ -219,7 +235,7 @@ fn problem(seen: &Observed<'_>, unix_ms: u64) -> Option<(&'static str, String)> 
                 Err(Objection::MayReturn) => "the master is not heard; an in-sync replica replaces it unless it reconnects soon",
                 _ => "the master is dead, and an in-sync replica is about to replace it",
             };
-            ("electing", text.to_owned())
+            (ELECTING, text.to_owned())
         }
         (GroupPhase::Active, _) => (
             "no-in-sync-replica",

@@ -1,6 +1,6 @@
 //! What the status and the alerts report.
 
-use super::{Fleet, GroupStatus, Observed, Survey, address, in_epoch, three};
+use super::{Fleet, GroupStatus, Observed, Survey, address, closed, heard, in_epoch, three};
 use crate::controller::Claim;
 use crate::controller::reports::alerts::Troubles;
 use storage::controller::{ControlledGroup, Decided, GroupChange};
@@ -84,4 +84,31 @@ fn winners_claim_outweighs_a_grown_set_until_the_next_epoch() {
     assert_eq!(problem(&[slave, master], 15_000, 2), None);
     assert_eq!(problem(&[master, slave], 15_000, 2), None, "the second was delayed");
     assert!(problem(&[master], 15_000, 3).is_some());
+}
+
+#[test]
+fn waiting_group_is_told_how_its_master_returns_safely() {
+    const ADVICE: &str = "stop its slaves before you start it";
+    let is_advised = |group: &ControlledGroup, sightings: &[_]| {
+        let problem = Fleet::new(1, group).apply(sightings, |seen| GroupStatus::of(seen, 0)).problem.unwrap();
+        (problem.code, problem.text.contains(ADVICE))
+    };
+    let alone = ControlledGroup { sync_state_set: [1].into(), ..three() };
+    let lost = ControlledGroup { master: None, former_master: Some(1), master_epoch: 2, ..alone.clone() };
+    let mut restarted = three();
+    restarted.notes.restarted = [2].into();
+    let running_slave = [closed(1), heard(2, 0)];
+    assert_eq!(is_advised(&alone, &running_slave), ("no-in-sync-replica".into(), true));
+    assert_eq!(is_advised(&lost, &running_slave), ("no-in-sync-replica".into(), true));
+    let just_started = crate::liveness::Sighting { steady: super::ms(5_000), ..heard(2, 0) };
+    assert_eq!(is_advised(&restarted, &[closed(1), just_started]), ("awaiting-replicas".into(), true));
+    assert_eq!(is_advised(&lost, &[closed(1)]), ("no-in-sync-replica".into(), false));
+    assert_eq!(is_advised(&three(), &running_slave), ("electing".into(), false));
+
+    let summary = Troubles::default().summary(&Fleet::new(1, &lost).table, Instant::now(), 0);
+    let alerts = summary.alerts(|_, _| true);
+    assert!(
+        alerts.iter().any(|alert| alert.text.contains("no living master") && alert.text.contains(ADVICE)),
+        "{alerts:?}"
+    );
 }

@@ -21,6 +21,8 @@ pub(in crate::controller) struct Question {
     group: Key,
     /// Their addresses, by id.
     pub(in crate::controller) members: BTreeMap<i64, Name>,
+    /// Whether the group was asked before in this epoch.
+    pub(in crate::controller) is_repeat: bool,
 }
 
 /// A broker name and a master epoch.
@@ -72,10 +74,12 @@ impl LossPolicies {
     /// Queues a question to a group, unless one is open.
     pub(in crate::controller) fn ask(&mut self, seen: &Observed<'_>) {
         let group = key(seen);
-        if self.groups.get(&group).is_none_or(|answers| answers.hold_until.is_some()) {
+        let known = self.groups.get(&group);
+        if known.is_none_or(|answers| answers.hold_until.is_some()) {
+            let is_repeat = known.is_some();
             self.groups.entry(group.clone()).or_default().hold_until = None;
             let members = survivors(seen).filter_map(|id| Some((id, seen.group.address(id)?.clone())));
-            self.unsent.push_back(Question { group, members: members.collect() });
+            self.unsent.push_back(Question { group, members: members.collect(), is_repeat });
         }
     }
 

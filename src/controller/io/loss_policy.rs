@@ -45,6 +45,14 @@ impl Controller {
     async fn ask_group(&self, brokers: &dyn Brokers, question: Question) {
         let said =
             join_all(question.members.values().map(|address| awaits_whole_set(brokers, address))).await;
+        let silent = question.members.values().zip(&said).filter(|(_, said)| said.is_none());
+        for (address, _) in silent.filter(|_| !question.is_repeat) {
+            tracing::warn!(
+                ?address,
+                "a member did not tell whether it has allAckInSyncStateSet=true, so its group may fail over without \
+                 confirmed messages; let the nodes reach the broker, and whitelist them if it has aclEnable=true"
+            );
+        }
         self.loss_policies.lock().note(&question, &said, Instant::now());
     }
 }
@@ -59,7 +67,5 @@ async fn awaits_whole_set(brokers: &dyn Brokers, address: &Name) -> Option<bool>
             }
         }
     };
-    let said = timeout(ANSWER_WAIT, attempts).await.ok();
-    tracing::debug!(%address, ?said, "asked a member for allAckInSyncStateSet");
-    said
+    timeout(ANSWER_WAIT, attempts).await.ok()
 }

@@ -3,7 +3,7 @@
 # commands, kill -9 of the master, its return, and a planned switchover. One broker is 5.1.3, the oldest supported.
 #   scripts/failover-test.sh [--release 5.5.0|5.5.1|5.3.3] [--header json|rocketmq] [--secure] [--keep]
 #                            [--rounds N | --import | --fixed | --plain | --proxy | --timings N [--java]]
-#                            [--mix MINUTES [--replicas 2|3] [--seed N]]
+#                            [--mix MINUTES [--replicas 2|3] [--profile recommended|defaults] [--seed N]]
 # --release  which RocketMQ is started
 # --header   the header serialization that brokers and Java clients use
 # --secure   TLS and signed requests; without the 5.1.3 broker, which cannot sign
@@ -17,14 +17,15 @@
 # --java     with Java's nameservers and controllers
 # --mix      instead: random faults of brokers, nodes, a proxy and the network, and switchovers (as root). A seed repeats the
 #            choice of faults, but not their exact timing
+# --profile  the brokers' settings for replication and flushing in the mix: the manual's, or RocketMQ's defaults
 # --keep     leave the working folder, with all logs
 # Needs JDK 17 and Maven (scripts/install-build-deps.sh interop). BIN names the server's binary (default: the release
 # build). The last line is 'N passed, N failed'; the exit code is 1 if any failed, or an acknowledged message was lost.
-# --mix allows the losses that were reported, or that the manual lists.
+# --mix allows the losses that were reported, or that the manual lists; with the defaults, only those beyond a winner's log.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 
-release=5.5.0 header=json nameserver=ours keep=no secure=no scenario=failover replica_count=2 seed=$RANDOM arguments=("$@")
+release=5.5.0 header=json nameserver=ours keep=no secure=no scenario=failover replica_count=2 profile=recommended seed=$RANDOM arguments=("$@")
 while [ $# -gt 0 ]; do
   case "$1" in
     --release) release=${2:?}; shift ;;
@@ -38,6 +39,7 @@ while [ $# -gt 0 ]; do
     --timings) scenario=timings rounds=${2:?}; shift ;;
     --mix) scenario=mix minutes=${2:?}; shift ;;
     --replicas) replica_count=${2:?}; shift ;;
+    --profile) profile=${2:?}; shift ;;
     --seed) seed=${2:?}; shift ;;
     --java) nameserver=java ;;
     --keep) keep=yes ;;
@@ -49,6 +51,8 @@ done
 [[ "$header" =~ ^(json|rocketmq)$ ]] || die "--header is json or rocketmq"
 [[ "${rounds:-1}" =~ ^[1-9][0-9]*$ ]] || die "--rounds and --timings need a positive number"
 [[ "${minutes:-1} $replica_count $seed" =~ ^[1-9][0-9]*\ [23]\ [0-9]+$ ]] || die "--mix and --seed need a number, and --replicas is 2 or 3"
+[[ "$profile" =~ ^(recommended|defaults)$ ]] || die "--profile is recommended or defaults"
+[[ "$profile $scenario" =~ ^recommended|mix ]] || die "--profile needs --mix"
 [ "$scenario $header" != 'mix rocketmq' ] || die "--mix needs --header json"
 [[ "$secure $scenario" =~ ^no|failover|rounds ]] || die "--secure can be combined only with --rounds"
 [[ "$nameserver $scenario" =~ ^ours|timings ]] || die "--java needs --timings"
@@ -67,6 +71,7 @@ done
 . "$repository/tests/failover/proxy.sh"
 . "$repository/tests/failover/faults.sh"
 . "$repository/tests/failover/mix.sh"
+. "$repository/tests/failover/defaults.sh"
 
 has_ledger=yes
 [[ "$scenario" =~ failover|rounds|import ]] || has_ledger=no oldest_replica=

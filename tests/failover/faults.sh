@@ -2,7 +2,7 @@
 # Sourced by failover-test.sh: the faults of `mix.sh`. Each returns at once, and schedules its own end.
 
 fault_kinds=(kill_replica kill_replica pause_replica pause_replica kill_node pause_node restart_proxy restart_proxy hang_proxy
-  delay_notices break_replication break_replication start_switchover start_switchover switch_and_back)
+  delay_notices break_replication break_replication start_switchover start_switchover switch_and_back lag_and_kill_master)
 
 # --- dice of their own, because other functions use $RANDOM
 
@@ -43,13 +43,16 @@ end_faults() {
   while [ "${#endings[@]}" -gt 0 ]; do pass_time 100; done
   await_command
   # A broker that has no role yet does not count as booted, so that is left to the checks.
-  for replica in "${replicas[@]}"; do wait_until 120 port_open $((${broker_port["$replica"]} + 1)); done
+  for replica in "${replicas[@]}"; do
+    [ "$replica" = "$kept_down" ] || wait_until 120 port_open $((${broker_port["$replica"]} + 1))
+  done
 }
 
 # Sets $lasts, in ms. Half of the faults are shorter than a request's timeout, and some are longer than a master's.
+# An argument names the kind of fault.
 inject_random_fault() {
   local kind lasts choice
-  roll "${#fault_kinds[@]}" && kind=${fault_kinds[rolled]}
+  roll "${#fault_kinds[@]}" && kind=${1:-${fault_kinds[rolled]}}
   roll 2 && lasts=$((rolled ? 3000 : 14000))
   roll "$lasts" && lasts=$((rolled + 100))
   roll 100 && choice=$rolled
@@ -73,15 +76,34 @@ pick_replica() {
 # Fails if that replica has a fault already.
 pick_victim() {
   pick_replica
-  [ -z "${endings[$victim]:-}" ] && replica_faults=$((replica_faults + 1))
+  [ -z "${endings[$victim]:-}" ] && [ "$victim" != "$kept_down" ] && replica_faults=$((replica_faults + 1))
 }
 
 kill_replica() {
   pick_victim || return 0
   note_fault 'killed broker' "$victim"
+  kill_victim
+}
+
+# With the defaults, every other victim stays down until `await_failover`, because a master's return would hide that its group waited for it.
+kill_victim() {
   suffered["$victim"]+='kill'
   end "$victim" KILL
-  later "$victim" "$lasts" restart_replica "$victim"
+  if [ "$profile" = defaults ] && [ -z "$kept_down" ] && [ $((choice % 2)) -eq 0 ]; then
+    kept_down=$victim
+  else
+    later "$victim" "$lasts" restart_replica "$victim"
+  fi
+}
+
+# The slaves get nothing for longer than a heartbeat. The filter outlasts the master, whose kernel would still deliver the rest.
+lag_and_kill_master() {
+  choice=2 lasts=2000 # the master, which stays down
+  pick_victim || return 0
+  note_fault 'lagging slaves of a killed master' "$victim"
+  lasts=7000 filter "lag_${victim##*-}" "tcp sport $((broker_port[$victim] + 1)) drop"
+  pass_time "$lasts"
+  kill_victim
 }
 
 pause_replica() {

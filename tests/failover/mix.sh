@@ -1,5 +1,6 @@
 # shellcheck shell=bash disable=SC2034,SC2154  # variables of failover-test.sh
-# Sourced by failover-test.sh: rounds of random faults under load, and the manual's promises for each. `faults.sh` has the faults.
+# Sourced by failover-test.sh: rounds of random faults under load, and the manual's promises for each. `faults.sh` has the faults,
+# and `defaults.sh` the promises for RocketMQ's default settings.
 
 declare -A counts=()
 count() { counts[$1]=$((${counts[$1]:-0} + ${2:-1})); }
@@ -11,14 +12,16 @@ check_mix() {
   start_mix
   until=$((SECONDS + minutes * 60))
   while [ "$SECONDS" -lt "$until" ]; do play_mix_round $((++round)); done
-  echo "seed $seed, $replica_count replicas, $round rounds; sends resumed at most $slowest_ms ms after the faults had ended"
+  echo "seed $seed, $replica_count replicas, $profile profile, $round rounds; sends resumed at most $slowest_ms ms after the faults had ended"
   for name in "${!counts[@]}"; do printf '%7d  %s\n' "${counts[$name]}" "$name"; done | sort -k 2
 }
 
 # Brokers reach the nodes through a proxy, and clients directly.
 start_mix() {
+  local settings=(minInSyncReplicas=2 flushDiskType=SYNC_FLUSH)
+  [ "$profile" = recommended ] || settings=("${default_settings[@]}")
   start_node_proxy
-  addresses=$proxied start_replicas "$proxied" minInSyncReplicas=2 flushDiskType=SYNC_FLUSH
+  addresses=$proxied start_replicas "$proxied" "${settings[@]}"
   check "$replica_count brokers are in sync" eventually 120 has_in_sync "$replica_count"
   go_on
   start_load
@@ -27,16 +30,18 @@ start_mix() {
   deposable=$(eventually_print master)
 }
 
-# One to three faults, which overlap or follow each other closely.
+# One to three faults, which overlap or follow each other closely. Even a short run has the lagging slaves, as its first round.
 play_mix_round() {
   local left since
   # What has happened in this round.
   declare -gA suffered=()
-  faults='' replica_faults=0
+  faults='' replica_faults=0 kept_down=''
   : >"$work/commands"
   seed_dice "$1"
   roll 3
-  for ((left = rolled + 1; left > 0; left--)); do
+  left=$((rolled + 1))
+  if [ "$1" -eq 1 ]; then left=0 && inject_random_fault lag_and_kill_master; fi
+  for (( ; left > 0; left--)); do
     inject_random_fault
     roll 4
     pass_time $((rolled * rolled * 400))
@@ -44,6 +49,7 @@ play_mix_round() {
   end_faults
   echo "round $1:${faults%,}"
   since=$(now_ms)
+  [ -z "$kept_down" ] || await_failover
   await_sends
   slowest_ms=$(($(now_ms) - since > slowest_ms ? $(now_ms) - since : slowest_ms))
   await_full_set
@@ -65,6 +71,7 @@ await_sends() {
     | .problem.code // if (.syncStateSet | length) < 2 then "single-copy" else empty end')
   check "  sends fail, and the status says why: $problem" test -n "$problem"
   group_status
+  [ "$profile" = recommended ] || check '  the manual lists that wait for default settings' is_listed_wait "$problem"
   go_on
   count "stops that the status explained: $problem"
   case "$problem" in
@@ -116,7 +123,9 @@ audit_round() {
   report=$(client ledger-audit) || die "the audit failed: $report"
   read -r _ acknowledged _ lost <<<"${report##*$'\n'}"
   [ "$lost" -gt "$lost_before" ] || excuse=none
-  excuse=${excuse:-$(excuse_for_loss)}
+  [ "$profile" = recommended ] || excuse=${excuse:-$(excuse_with_defaults "$report")}
+  [ "$profile" = defaults ] || excuse=${excuse:-$(excuse_for_loss)}
+  [ -n "$excuse" ] || echo "$report"
   check "  $((lost - lost_before)) lost, $acknowledged acknowledged so far; excuse: ${excuse:-missing}" test -n "$excuse"
   [ "$excuse" != none ] || return 0
   count "rounds with a loss: $excuse"

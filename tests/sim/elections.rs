@@ -17,6 +17,8 @@ pub(crate) struct Elections {
     directives: Directives,
     /// The winner's offset at each group's last election.
     pub(crate) won_with: BTreeMap<Name, usize>,
+    /// Whether each group's last election was unclean.
+    pub(crate) was_unclean: BTreeMap<Name, bool>,
     /// When each replica last entered its group's set.
     pub(crate) joined_at: BTreeMap<(Name, i64), Moment>,
     pub(crate) counts: ElectionCounts,
@@ -65,6 +67,7 @@ impl Elections {
                 let winner = election.candidates.iter().find(|candidate| candidate.id == election.id);
                 self.won_with
                     .insert(name.clone(), winner.map_or(0, |winner| winner.max_offset.try_into().unwrap()));
+                self.was_unclean.insert(name.clone(), election.is_unclean);
                 match election.reason {
                     ElectionReason::Disconnected => self.counts.by_close += 1,
                     ElectionReason::TimedOut => self.counts.by_timeout += 1,

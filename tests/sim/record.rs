@@ -81,6 +81,8 @@ pub(crate) struct Observations {
     pub(crate) healthy: HealthyMaster,
     /// The replicas, for the nodes' questions.
     pub(crate) replicas: Vec<Weak<Shared>>,
+    /// The questions for a replica's settings that are open, or whose answer no node got.
+    pub(crate) unanswered_questions: u64,
     /// The controller's notices that have not been sent yet.
     pub(crate) role_notices: Vec<RoleNotice>,
     /// The brokers in the table of each running node.

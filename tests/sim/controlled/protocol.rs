@@ -113,6 +113,9 @@ impl Session {
             if state.process.loses_proposals {
                 return false;
             }
+            if set.len() == 1 {
+                state.asked_to_be_alone_in = Some(state.process.sets.epoch);
+            }
             let body = json!({"syncStateSet": set, "syncStateSetEpoch": state.process.sets.epoch});
             self.replica
                 .request(ALTER_SYNC_STATE_SET)

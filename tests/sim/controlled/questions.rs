@@ -15,6 +15,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, Weak};
 use tokio::time::sleep;
 
+const GET_BROKER_CONFIG: i32 = 26;
+
 /// One node's way to the replicas, and to the broker that it probes.
 pub(crate) struct Questions {
     port: SimPort,
@@ -67,12 +69,17 @@ impl Brokers for Questions {
         request: RemotingCommand,
     ) -> BoxFuture<'a, Option<RemotingCommand>> {
         Box::pin(async move {
+            let for_settings = u64::from(request.code == GET_BROKER_CONFIG);
+            self.record.lock().unanswered_questions += for_settings;
             let replica = self.reach(address).await?;
             while !replica.state().is_responsive() {
                 self.reach(address).await?;
             }
             let body = if self.are_refused { String::new() } else { replica.state().answer(request.code) };
             self.travel(&replica).await;
+            if !self.are_refused {
+                self.record.lock().unanswered_questions -= for_settings;
+            }
             Some(RemotingCommand::request(self.are_refused.into(), request.opaque).with_body(body))
         })
     }
@@ -104,7 +111,7 @@ impl State {
         let slaves = self.process.sets.local.len().saturating_sub(1);
         match code {
             21 => json!({"topicConfigTable": {}}).to_string(),
-            26 => format!(
+            GET_BROKER_CONFIG => format!(
                 "allAckInSyncStateSet={awaits_whole_set}\nminInSyncReplicas={min_in_sync}\ninSyncReplicas={in_sync_replicas}\n"
             ),
             907 => json!({"master": self.is_master(), "inSyncSlaveNums": slaves}).to_string(),

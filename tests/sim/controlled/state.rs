@@ -60,6 +60,8 @@ pub(crate) struct State {
     pub(super) indexing_until: Moment,
     /// Its host is off, so its peers do not see their connections close.
     pub(super) has_vanished: bool,
+    /// For the invariants: the last set epoch in which it proposed a set without slaves.
+    pub(crate) asked_to_be_alone_in: Option<i32>,
     pub(super) process: Process,
 }
 
@@ -135,6 +137,11 @@ impl State {
 
     pub(crate) fn master_epoch(&self) -> i32 {
         self.process.role.map_or(0, |role| role.epoch)
+    }
+
+    /// Whether its settings ask the controller to wait for confirmed messages.
+    pub(crate) fn asks_to_wait(&self) -> bool {
+        self.settings.awaits_whole_set
     }
 
     pub(crate) fn has_joined(&self) -> bool {

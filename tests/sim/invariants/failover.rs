@@ -1,7 +1,7 @@
 //! Once the faults are over, every controlled group has a master that knows it and has id 0 in the routes, and
 //! all replicas are in its SyncStateSet. If that master then dies, another replica is elected in time.
 
-use crate::controlled::{Groups, View};
+use crate::controlled::{Groups, State, View};
 use crate::node::SimNode;
 use std::time::Duration;
 
@@ -9,6 +9,8 @@ use std::time::Duration;
 const ELECTED_WITHIN: Duration = Duration::from_millis(2_500);
 /// A running master would have reconnected by then.
 pub(crate) const CLOSE_COUNTS_AFTER: Duration = Duration::from_millis(1_250);
+/// The nodes wait this long for a member's settings.
+pub(crate) const ANSWERED_WITHIN: Duration = Duration::from_secs(1);
 /// A member that lacks confirmed messages has shown that this long after the master's last heartbeat.
 pub(crate) const DROPPED_AFTER: Duration = Duration::from_millis(3_500);
 /// A replica that may have been the master cannot win for this long after it has entered the set.
@@ -46,8 +48,11 @@ pub(crate) fn limit(silence: Duration, extra_time: Duration) -> Duration {
     silence + ELECTED_WITHIN + extra_time
 }
 
-/// Whether the dead master of `before` still has to be replaced. Its last request may have shrunk the set.
-pub(crate) fn is_due(before: &View, current: &View) -> bool {
-    let has_successor = current.set.iter().any(|id| Some(*id) != before.master);
+/// Whether the dead `master` of `before` still has to be replaced. Its last request may have shrunk the set. The nodes
+/// may do that only in a group that asked to wait.
+pub(crate) fn is_due(before: &View, current: &View, master: &State) -> bool {
+    let may_shrink = master.asks_to_wait() || master.asked_to_be_alone_in >= Some(before.set_epoch);
+    let set = if may_shrink { &current.set } else { &before.set };
+    let has_successor = set.iter().any(|id| Some(*id) != before.master);
     has_successor && current.master.is_none_or(|master| Some(master) == before.master)
 }

@@ -112,8 +112,10 @@ impl InSync {
                 continue;
             }
             let is_forced = self.forced.get(group) > Some(&message.epoch);
-            // A slave outside the set follows a returning master too.
-            let is_cut = replicas.iter().any(|state| state.store.flaw == Some(Loss::ShorterLog))
+            // The slaves of a group that waits have left the set, but follow a returning master too.
+            let is_cut = replicas
+                .iter()
+                .any(|state| state.asks_to_wait() && state.store.flaw == Some(Loss::ShorterLog))
                 && !replicas.iter().any(|state| message.is_on(state));
             message.risk = message
                 .risk

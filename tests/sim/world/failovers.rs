@@ -1,6 +1,7 @@
 //! The checks and phases of runs with the controller. They do nothing in other runs.
 
 use super::{LEADER_WARMUP, World};
+use crate::controlled::View;
 use crate::dice::Dice;
 use crate::invariants::{failover, writable};
 use raft_namesrv::test_kit;
@@ -148,7 +149,8 @@ impl World {
             // Neither a node nor a slave hears of this in time.
             self.groups.replicas[master].state().change_topic(self.now);
         }
-        let held_back = self.time_until_one_may_win(group).max(self.time_to_drop_slaves(group, master));
+        let held_back = self.time_until_one_may_win(group);
+        let (to_answer, to_drop) = self.time_for_short_slaves(group, master);
         let mut silence = self.groups.timeout;
         match failure {
             Failure::Killed if is_trusted => {
@@ -159,18 +161,34 @@ impl World {
             Failure::Vanished => self.groups.replicas[master].die(false),
             Failure::Hung => self.groups.replicas[master].hang(),
         }
-        let limit = failover::limit(silence.max(held_back), 2 * self.extra_time);
-        let latest = self.now + limit;
-        while failover::is_due(&before, &self.record.lock().epochs.newest(group)) {
-            if self.now > latest {
-                return Err(format!("the master of {group} ({failure:?}) was not replaced within {limit:?}"));
-            }
-            self.step()?;
-        }
+        self.await_successor(group, &before, master, (silence + to_answer).max(held_back).max(to_drop))
+            .map_err(|error| format!("{error} (the master's failure: {failure:?})"))?;
         self.calm(dice.ms(0, 1_500))?;
         self.groups.replicas[master].wake();
         self.groups.replicas[master].start(&self.outside);
         Ok(())
+    }
+
+    /// Steps until the replica with the index `master` is replaced, which the nodes must begin after `delay`.
+    pub(super) fn await_successor(
+        &mut self,
+        group: &Name,
+        before: &View,
+        master: usize,
+        delay: Duration,
+    ) -> Result<(), String> {
+        let limit = failover::limit(delay, 2 * self.extra_time);
+        let latest = self.now + limit;
+        loop {
+            let current = self.record.lock().epochs.newest(group);
+            if !failover::is_due(before, &current, &self.groups.replicas[master].state()) {
+                return Ok(());
+            }
+            if self.now > latest {
+                return Err(format!("the master of {group} was not replaced within {limit:?}"));
+            }
+            self.step()?;
+        }
     }
 
     fn time_until_one_may_win(&self, name: &Name) -> Duration {
@@ -181,12 +199,17 @@ impl World {
         first.map_or(Duration::ZERO, |at| (at + failover::HELD_BACK_FOR).saturating_sub(self.now))
     }
 
-    /// If no slave has the master's confirmed messages, they leave the set instead of winning.
-    fn time_to_drop_slaves(&self, name: &Name, master: usize) -> Duration {
+    /// If no slave has the master's confirmed messages, returns the times to ask them, and to drop them from the set of a
+    /// group that waits.
+    fn time_for_short_slaves(&self, name: &Name, master: usize) -> (Duration, Duration) {
+        let waits = self.groups.replicas[master].state().asks_to_wait();
         let confirmed = self.groups.replicas[master].state().confirmed_in_own_epoch();
         let whole =
             self.groups.members(name).filter(|replica| Some(replica.state().store.log.len()) >= confirmed);
-        if whole.count() > 1 { Duration::ZERO } else { failover::DROPPED_AFTER }
+        if whole.count() > 1 {
+            return (Duration::ZERO, Duration::ZERO);
+        }
+        (failover::ANSWERED_WITHIN, if waits { failover::DROPPED_AFTER } else { Duration::ZERO })
     }
 
     /// Steps until each group that can work has acknowledged another message. `writable.rs` bounds that.

@@ -2,6 +2,7 @@
 
 use super::World;
 use crate::dice::Dice;
+use crate::invariants::failover;
 use crate::node::SimNode;
 use raft::AlertKey;
 use raft_namesrv::test_kit;
@@ -9,11 +10,13 @@ use std::time::Duration;
 use storage::command::Name;
 
 /// What must occur in the fixed seeds.
-pub(crate) const OCCURRENCES: [&str; 4] = [PROXY_RESTARTS, PROXY_HANGS, STUCK_WINNER, SHORT_MEMBER];
+pub(crate) const OCCURRENCES: [&str; 5] =
+    [PROXY_RESTARTS, PROXY_HANGS, STUCK_WINNER, SHORT_MEMBER, LAGGING_SLAVE];
 const PROXY_RESTARTS: &str = "restarted proxy";
 const PROXY_HANGS: &str = "hanging proxy";
 const STUCK_WINNER: &str = "winner that stays a slave";
 const SHORT_MEMBER: &str = "member without confirmed messages";
+const LAGGING_SLAVE: &str = "lagging slave with default settings";
 
 /// A heartbeat is sent and has arrived within this time.
 const HEARD_WITHIN: Duration = Duration::from_millis(2_500);
@@ -21,7 +24,10 @@ const HEARD_WITHIN: Duration = Duration::from_millis(2_500);
 impl World {
     pub(super) fn check_promises(&mut self, group: &Name, seed: u64) -> Result<(), String> {
         let mut dice = Dice::of(seed, "promises", 0);
+        // Few seeds have RocketMQ's defaults, so all of those check the failover.
+        let has_defaults = self.groups.members(group).any(|replica| !replica.state().asks_to_wait());
         match dice.within(0, 6) {
+            _ if has_defaults => self.drop_slaves_unannounced(group, &mut dice),
             0 => self.disturb_proxy(group, false, &mut dice),
             1 => self.disturb_proxy(group, true, &mut dice),
             2 => self.fail_promotion(group),
@@ -106,7 +112,8 @@ impl World {
         Err(format!("no node raises the alert {key}"))
     }
 
-    /// The master goes on without slaves, cannot tell the controller, and dies. No winner may lack what it had confirmed.
+    /// The master goes on without slaves, cannot tell the controller, and dies. A winner may lack what it had confirmed only
+    /// if that is reported, and the group has not asked to wait. Such a group must not need its master again.
     fn drop_slaves_unannounced(&mut self, group: &Name, dice: &mut Dice) -> Result<(), String> {
         let Some(master) = self.master_of(group) else { return Ok(()) };
         let mut slaves = self.indexes_of(group);
@@ -121,10 +128,16 @@ impl World {
         let confirmed = self.groups.replicas[master].state().confirmed_in_own_epoch();
         self.calm(HEARD_WITHIN)?;
         let length = |world: &Self, index: usize| world.groups.replicas[index].state().store.log.len();
+        let waits = self.groups.replicas[master].state().asks_to_wait();
         if slaves.iter().any(|slave| Some(length(self, *slave)) < confirmed) {
-            self.record.occurred(SHORT_MEMBER);
+            self.record.occurred(if waits { SHORT_MEMBER } else { LAGGING_SLAVE });
         }
+        let before = self.record.lock().epochs.newest(group);
+        let unanswered = self.record.lock().unanswered_questions;
         self.groups.replicas[master].die(dice.chance(70));
+        if !waits {
+            self.await_successor(group, &before, master, self.groups.timeout + failover::ANSWERED_WITHIN)?;
+        }
         let restart_at = self.now + dice.ms(2_000, 9_000);
         let latest = restart_at + self.groups.timeout;
         // A winner's log grows, so it is checked at once.
@@ -135,10 +148,14 @@ impl World {
             self.step()?;
         }
         if let Some(winner) = self.master_of(group).filter(|winner| Some(length(self, *winner)) < confirmed) {
-            return Err(format!(
-                "replica {winner} of {group} won with {} of {confirmed:?} confirmed messages",
-                length(self, winner)
-            ));
+            let has_asked = waits && self.record.lock().unanswered_questions <= unanswered;
+            let is_reported = self.record.lock().elections.was_unclean[group];
+            if has_asked || !is_reported {
+                return Err(format!(
+                    "replica {winner} of {group} won with {} of {confirmed:?} confirmed messages (reported: {is_reported})",
+                    length(self, winner)
+                ));
+            }
         }
         self.groups.replicas[master].start(&self.outside);
         self.await_groups("after a master dropped its slaves and died")

@@ -93,9 +93,16 @@ final class Ledger {
             Thread.sleep(missing.isEmpty() ? 0 : AUDIT_INTERVAL_MS);
         }
         missing.stream().sorted().limit(5).forEach(key -> out.println("missing " + key + " at " + acknowledged.get(key)));
+        missing.stream().mapToLong(key -> logOffset(acknowledged.get(key))).min()
+            .ifPresent(offset -> out.println("lowest missing offset " + offset));
         acknowledged.keySet().removeAll(missing);
         lost += missing.size();
         out.println("acknowledged " + total + " lost " + lost);
+    }
+
+    /** An offset id ends with the message's position in the commit log, as 16 hexadecimal digits. */
+    private static long logOffset(String offsetId) {
+        return Long.parseLong(offsetId.substring(offsetId.length() - 16), 16);
     }
 
     /** Reads a message of the first queue, and commits that at the master. */

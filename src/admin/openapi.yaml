@@ -1425,7 +1425,7 @@ components:
         replicas: {type: array, items: {$ref: "#/components/schemas/Replica"}}
         maintenance: {type: array, items: {$ref: "#/components/schemas/Maintenance"}}
         hiddenTopics:
-          description: New topics that the master lacks, or has fewer queues of, since an election in the last hour
+          description: Topics that the master lacks, or has fewer queues of, since an election in the last hour
           type: array
           items:
             type: object

@@ -29,6 +29,8 @@ pub use io::brokers::Brokers;
 pub(crate) use io::maintenance::{Maintained, Order};
 pub(crate) use io::switchover::{Manner, Preview};
 pub(crate) use reports::alerts::{GROUP_ALERTS, Summary};
+#[cfg(feature = "cli")]
+pub(crate) use reports::hidden::HiddenTopic;
 pub(crate) use reports::status::GroupStatus;
 pub(crate) use request::{GroupRequest, Request, SyncStateSet, is_for_controller};
 
@@ -193,6 +195,13 @@ impl Controller {
                 address,
                 claim,
             );
+        }
+    }
+
+    /// Takes the topics that are routed to a master although its registrations lack them.
+    pub(crate) fn note_unlisted(&self, table: &RouteInfo, broker: &Name, address: &Name, topics: &[Name]) {
+        if table.is_controller() {
+            self.troubles.lock().hidden.note_unlisted(table, broker, address, topics);
         }
     }
 

@@ -7,7 +7,7 @@ mod prepare_stop;
 
 use super::{Failure, http, output, output::Format, target::Target};
 use crate::admin::api::{ControllerView, seconds};
-use crate::controller::GroupStatus;
+use crate::controller::{GroupStatus, HiddenTopic};
 use maintenance::{Options, Replica};
 use std::time::Duration;
 
@@ -112,8 +112,8 @@ async fn status(name: Option<&str>, target: &Target) -> Result<(), Failure> {
         if let Some(problem) = &group.problem {
             output::line(&format!("{}: {}", group.broker, problem.text))?;
         }
-        for hidden in &group.hidden_topics {
-            output::line(&format!("{}: {hidden}", group.broker))?;
+        for line in HiddenTopic::lines(group.hidden_topics.iter(), group.hidden_topics.len()) {
+            output::line(&format!("{}: {line}", group.broker))?;
         }
     }
     Ok(())

@@ -1,34 +1,32 @@
-//! The topics that an election has hidden. A slave copies its master's topics only now and then, so a winner can hold
+//! The topics that an election has hidden. A slave copies its master's topics apart from its messages, so a winner can hold
 //! messages of a topic or queue that it does not know.
 
+mod former;
+
+use super::observed::Observed;
+use crate::liveness::Survey;
+use former::{Former, Topics};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::command::{Name, QueueConfig};
-use storage::controller::{Decided, GroupChange};
-use storage::outcome::Event;
-use storage::route_info::Section;
+use storage::controller::Decided;
 use storage::{Position, RouteInfo};
 
-/// How long before a master's end a topic counts as new. That covers its timeout, and a slave that was away.
-const NEW_FOR_MS: u64 = 600_000;
 const REPORTED_FOR_MS: u64 = 3_600_000;
 /// A master that does not answer is asked again for this long, and after that only when it has changed.
 const RETRIED_FOR_MS: u64 = 60_000;
-/// A topic that returns this soon after its deletion may have come with a late registration.
-const LATE_FOR_MS: u64 = 30_000;
-/// A broker creates these again when their consumers connect.
-const RETRY_PREFIX: &str = "%RETRY%";
 
-/// Each topic with its queues, and with the position at which it got them.
-type Topics = BTreeMap<Name, (QueueConfig, Position)>;
-
-/// By broker name, for each group that has had an election in the last hour.
+/// Both by broker name.
 #[derive(Debug, Default)]
-pub(in crate::controller) struct HiddenTopics(BTreeMap<Name, Watch>);
+pub(in crate::controller) struct HiddenTopics {
+    former: BTreeMap<Name, Former>,
+    /// For each group that has had an election in the last hour.
+    watches: BTreeMap<Name, Watch>,
+}
 
 #[derive(Debug, Default)]
 struct Watch {
     elected: Option<Decided>,
-    /// The new topics that the master has not listed yet.
+    /// The group's former topics that the master has not listed yet.
     awaited: Topics,
     /// Those of them that it is known to lack.
     hidden: BTreeSet<Name>,
@@ -37,18 +35,41 @@ struct Watch {
 }
 
 impl HiddenTopics {
+    /// Takes two successive views of the tables.
+    pub(in crate::controller) fn follow(&mut self, before: &RouteInfo, table: &RouteInfo) {
+        self.former.retain(|broker, _| !table.controlled_group(broker).is_absent());
+        for (broker, _) in table.controlled_groups() {
+            self.former.entry(broker.clone()).or_default().follow(broker, before, table);
+        }
+    }
+
+    /// Takes the topics that are routed to a master although it does not list them. No election can hide those.
+    pub(in crate::controller) fn note_unlisted(
+        &mut self,
+        table: &RouteInfo,
+        broker: &Name,
+        address: &Name,
+        topics: &[Name],
+    ) {
+        let group = table.controlled_group(broker);
+        if group.master_address() == Some(address) {
+            self.former.entry(broker.clone()).or_default().note_unlisted(table, group.master_epoch, topics);
+        }
+    }
+
     /// Returns the broker names whose masters should be asked for their topics.
     pub(in crate::controller) fn due(&mut self, table: &RouteInfo, unix_ms: u64) -> Vec<Name> {
         let is_recent = |elected: &Decided| unix_ms < elected.unix_ms.saturating_add(REPORTED_FOR_MS);
-        self.0.retain(|broker, watch| {
+        self.watches.retain(|broker, watch| {
             watch.elected.as_ref().is_some_and(is_recent) && !table.controlled_group(broker).is_absent()
         });
         let mut due = Vec::new();
         for (broker, group) in table.controlled_groups().filter(|(_, group)| group.former_master.is_some()) {
             let Some(elected) = group.notes.elected.filter(is_recent) else { continue };
-            let watch = self.0.entry(broker.clone()).or_default();
+            let watch = self.watches.entry(broker.clone()).or_default();
             if watch.elected.replace(elected) != Some(elected) {
-                watch.awaited.extend(new_topics(table, broker, elected));
+                let former = self.former.entry(broker.clone()).or_default().take(table, broker, elected);
+                former::merge(&mut watch.awaited, former);
                 watch.asked_at = None;
             }
             watch.awaited.retain(|topic, (_, at)| table.last_deletion(topic) < Some(*at));
@@ -71,11 +92,14 @@ impl HiddenTopics {
         listed: Option<&BTreeMap<Name, i64>>,
         unix_ms: u64,
     ) -> bool {
-        let Some(watch) = self.0.get_mut(broker) else { return false };
+        let Some(watch) = self.watches.get_mut(broker) else { return false };
         let is_early = watch.elected.is_some_and(|at| unix_ms < at.unix_ms.saturating_add(RETRIED_FOR_MS));
         watch.asked_at = (listed.is_some() || !is_early).then(|| table.group_version(broker));
         if let Some(listed) = listed {
             watch.awaited.retain(|topic, (queues, _)| listed.get(topic) < Some(&queues.read.into()));
+        } else if !has_master_registered(table, broker) {
+            // A starting broker is elected before it opens its port.
+            return false;
         }
         // Without an answer, only the routes tell, once they have followed the master's registrations.
         let is_hidden = |topic: &Name, queues: QueueConfig| {
@@ -88,61 +112,14 @@ impl HiddenTopics {
 
     /// Returns a group's hidden topics, with the queues that they had.
     pub(in crate::controller) fn of(&self, broker: &str) -> impl Iterator<Item = (&Name, QueueConfig)> {
-        self.0.get(broker).into_iter().flat_map(|watch| {
+        self.watches.get(broker).into_iter().flat_map(|watch| {
             watch.hidden.iter().filter_map(|topic| Some((topic, watch.awaited.get(topic)?.0)))
         })
     }
 }
 
-/// Returns the topics that a group got, or that got more queues, shortly before its last master was replaced.
-fn new_topics(table: &RouteInfo, name: &Name, elected: Decided) -> Topics {
-    let before =
-        |section| table.history_section(section).filter(|record| record.at.index <= elected.revision);
-    // The group may have been without a master for long.
-    let ended_ms = before(Section::Brokers).rev().find_map(|record| match &record.event {
-        Event::GroupChanged { broker, change } if broker == name => match **change {
-            GroupChange::MasterLost { .. } => Some(record.origin.unix_ms),
-            GroupChange::MasterElected(_) => Some(elected.unix_ms),
-            _ => None,
-        },
-        _ => None,
-    });
-    let since_ms = ended_ms.unwrap_or(elected.unix_ms).saturating_sub(NEW_FOR_MS);
-    let mut topics = Topics::new();
-    let (mut bulk, mut gone_ms) = (BTreeSet::new(), BTreeMap::new());
-    for record in
-        before(Section::Brokers).chain(before(Section::Topics)).filter(|r| r.origin.unix_ms >= since_ms)
-    {
-        match &record.event {
-            Event::Registration(summary) if summary.broker == *name && !summary.joined => {
-                _ = bulk.insert(record.at)
-            }
-            Event::TopicNew { topic, broker, queues, resurrected } if broker == name => {
-                let is_late = |gone: &u64| record.origin.unix_ms < gone.saturating_add(LATE_FOR_MS);
-                if !(*resurrected && gone_ms.get(topic).is_some_and(is_late)) {
-                    topics.insert(topic.clone(), (*queues, record.at));
-                }
-            }
-            Event::TopicChanged { topic, broker, old, new }
-                if broker == name && (new.read > old.read || topics.contains_key(topic)) =>
-            {
-                topics.insert(topic.clone(), (*new, record.at));
-            }
-            Event::TopicGone { topic, broker } if broker.as_ref().is_none_or(|broker| broker == name) => {
-                topics.remove(topic);
-                gone_ms.insert(topic, record.origin.unix_ms);
-            }
-            _ => {}
-        }
-    }
-    // The history does not list the topics of a large change. Their rows are at least as new as it.
-    if let Some(first) = bulk.first() {
-        let rows = table.topics_of([name]).into_iter().filter_map(|topic| table.topic_row(topic));
-        let changed = rows.filter(|row| row.version >= *first);
-        for (topic, queues) in changed.filter_map(|row| Some((row.name, row.queue(name)?))) {
-            topics.entry(topic.clone()).or_insert((queues, *first));
-        }
-    }
-    topics.retain(|topic, _| !topic.starts_with(RETRY_PREFIX));
-    topics
+fn has_master_registered(table: &RouteInfo, broker: &Name) -> bool {
+    let survey = Survey::default();
+    let seen = Observed::new(table, broker, &survey);
+    seen.group.master.is_some_and(|master| seen.has_registered_role(master))
 }

@@ -1,9 +1,10 @@
-//! Asks the winners of elections whether they have their groups' newest topics. Every node does, so that each can report it.
+//! Asks the winners of elections whether they have their groups' topics. Every node does, so that each can report it.
 
 use super::brokers::{self, Brokers};
 use crate::controller::Controller;
 use crate::controller::reports::hidden::HiddenTopic;
 use futures_util::{StreamExt, stream};
+use std::sync::Arc;
 use std::time::Duration;
 use storage::RouteInfo;
 use storage::command::Name;
@@ -13,15 +14,20 @@ const LOG_TARGET: &str = "raft_namesrv::controller::alerts";
 const INTERVAL: Duration = Duration::from_secs(2);
 /// An answer can have many megabytes.
 const QUESTIONS_MAX: usize = 4;
-const LOGGED_MAX: usize = 100;
 
 impl Controller {
     /// Runs until the future is dropped.
     pub(crate) async fn watch_topics(&self, brokers: &dyn Brokers) {
+        let mut before: Option<Arc<RouteInfo>> = None;
         loop {
             sleep(INTERVAL).await;
             let table = self.node.table();
-            if table.is_controller() && self.node.is_current() {
+            if !table.is_controller() {
+                before = None;
+            } else if self.node.is_current() {
+                if let Some(before) = before.replace(Arc::clone(&table)) {
+                    self.troubles.lock().hidden.follow(&before, &table);
+                }
                 let due = self.troubles.lock().hidden.due(&table, self.runtime.unix_ms());
                 let ask = |broker| self.ask_for_topics(brokers, &table, broker);
                 stream::iter(due).for_each_concurrent(QUESTIONS_MAX, ask).await;
@@ -36,8 +42,9 @@ impl Controller {
         });
         let mut troubles = self.troubles.lock();
         if troubles.hidden.note(table, &broker, listed.as_ref(), self.runtime.unix_ms()) {
-            for hidden in HiddenTopic::all(&troubles.hidden, table, &broker).take(LOGGED_MAX) {
-                tracing::warn!(target: LOG_TARGET, "{}", format!("{broker}: {hidden}").escape_debug());
+            let count = troubles.hidden.of(&broker).count();
+            for line in HiddenTopic::lines(HiddenTopic::all(&troubles.hidden, table, &broker), count) {
+                tracing::warn!(target: LOG_TARGET, "{}", format!("{broker}: {line}").escape_debug());
             }
         }
     }

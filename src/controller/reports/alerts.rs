@@ -213,7 +213,7 @@ impl Summary {
         let commands: Vec<_> =
             self.hidden_topics.iter().map(|hidden| format!("`{}`", hidden.command)).collect();
         let hidden_advice =
-            format!("Run {}. `raft-namesrv controller status` lists all", commands.join(", "));
+            format!("Run {}. `raft-namesrv controller status --json` lists all", commands.join(", "));
         let no_master_advice = format!("{STATUS}. {SAFE_RETURN}");
         let texts = [
             ("no living master", no_master_advice.as_str()),
@@ -224,10 +224,7 @@ impl Summary {
             ("an unclean election in the last hour may have lost messages", "See `raft-namesrv why NAME`"),
             suspended,
             ("the controller refuses brokers", &refused_advice),
-            (
-                "the new master lacks recent topics or queues, so their messages cannot be read",
-                &hidden_advice,
-            ),
+            ("the new master lacks topics or queues, so their messages cannot be read", &hidden_advice),
         ];
         let raised = self.troubled().zip(texts).filter(|((_, brokers), _)| !brokers.is_empty());
         let alert = |((key, brokers), (what, advice)): ((AlertKey, &Vec<Name>), _)| {

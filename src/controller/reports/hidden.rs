@@ -1,10 +1,14 @@
 //! How operators are told of a topic that an election has hidden.
 
 use crate::controller::decisions::hidden_topics::HiddenTopics;
+use crate::util::phrases::counted;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use storage::RouteInfo;
 use storage::command::{Name, QueueConfig};
+
+/// The number of a group's topics that the status and the log name.
+const NAMED_MAX: usize = 10;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HiddenTopic {
@@ -14,6 +18,17 @@ pub(crate) struct HiddenTopic {
 }
 
 impl HiddenTopic {
+    /// Describes the first few of a group's `count` topics.
+    pub(crate) fn lines(all: impl Iterator<Item = impl fmt::Display>, count: usize) -> Vec<String> {
+        let rest = (count > NAMED_MAX).then(|| {
+            format!(
+                "the new master lacks {} too; `raft-namesrv controller status --json` has the command for each",
+                counted(count - NAMED_MAX, "other topic")
+            )
+        });
+        all.take(NAMED_MAX).map(|topic| topic.to_string()).chain(rest).collect()
+    }
+
     /// Returns none while the group has no master to create them at.
     pub(in crate::controller) fn all(
         found: &HiddenTopics,

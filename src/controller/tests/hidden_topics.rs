@@ -44,12 +44,12 @@ fn reports<const N: usize>(mut fleet: Fleet, unix_ms: u64, times: [u64; N]) -> [
 }
 
 #[test]
-fn topic_of_the_last_ten_minutes_is_reported_for_an_hour() {
+fn topic_of_any_age_is_reported_for_an_hour() {
+    let elected = 100 * HOUR_MS;
     assert_eq!(
-        reports(created_at(1), 600_001, [600_001, HOUR_MS + 600_000, HOUR_MS + 600_001]),
+        reports(created_at(1), elected, [elected, elected + HOUR_MS - 1, elected + HOUR_MS]),
         [true, true, false]
     );
-    assert_eq!(reports(created_at(1), 600_002, [600_002]), [false]);
 }
 
 #[test]

@@ -46,6 +46,8 @@ pub(super) struct Count {
     pub(super) tally: Option<Tally>,
     /// The topics to drop, sorted.
     pub(super) unlisted: Vec<Name>,
+    /// The topics that stay although the master lacks them, if the tally has ended.
+    pub(super) kept: Option<Vec<Name>>,
     /// The tally has ended, and every topic that this registration lacks is kept.
     pub(super) keeps_the_rest: bool,
 }
@@ -101,6 +103,7 @@ impl Tally {
         Count {
             tally: None,
             unlisted: dropped.map(|(topic, _)| topic.clone()).collect(),
+            kept: Some(kept.iter().map(|(topic, _)| (*topic).clone()).collect()),
             keeps_the_rest: body.topic_count() + kept.len() == table.topic_count(broker),
         }
     }

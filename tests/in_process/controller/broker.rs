@@ -57,7 +57,7 @@ pub(crate) struct Identity {
     /// How often it was asked for its settings.
     pub(crate) asked: usize,
     pub(crate) settings: &'static str,
-    /// The topics in its answer to code 21, with their numbers of queues.
+    /// The topics in its answer to code 21 besides the built-in ones, with their numbers of queues.
     pub(crate) topics: &'static [(&'static str, u8)],
     pub(crate) timeout: Duration,
 }
@@ -130,10 +130,15 @@ impl Identity {
             .with_body(json!({"syncStateSet": members, "syncStateSetEpoch": set_epoch}).to_string())
     }
 
+    fn built_in_topics(&self) -> [(&str, u8); 2] {
+        [(&self.name, 4), ("shared", 4)]
+    }
+
     /// A slave counts its own data version, and static topics have keys that are not JSON.
     fn topic_table(&self) -> String {
         let config = |queues| json!({"perm": 6, "readQueueNums": queues, "writeQueueNums": queues});
-        let table: Value = self.topics.iter().map(|(name, queues)| (*name, config(queues))).collect();
+        let topics = self.built_in_topics().into_iter().chain(self.topics.iter().copied());
+        let table: Value = topics.map(|(name, queues)| (name, config(queues))).collect();
         let version = json!({"counter": self.id});
         let mappings = r#"{"s":{"hostedQueues":{0:[]}}}"#;
         format!(
@@ -159,12 +164,15 @@ impl Identity {
         let epoch = i64::from(master_epoch);
         let counter = epoch + more.iter().map(|(_, queues)| i64::from(*queues)).sum::<i64>();
         let version = DataVersion { counter, state_version: epoch, timestamp: 1_700_000_000_000 + counter };
-        let more = more.iter().map(|(topic, queues)| (*topic, u64::from(*queues)));
-        let topics = TopicTable::new(version, [(&*self.name, 4), ("shared", 4)].into_iter().chain(more));
+        let topics = self.built_in_topics().into_iter().chain(more.iter().copied());
+        let topics = TopicTable::new(version, topics.map(|(topic, queues)| (topic, u64::from(queues))));
         let id = if is_master { 0 } else { self.id.try_into().unwrap() };
         let header =
             BrokerHeader { cluster: "C".into(), name: self.name.clone(), address: self.address.clone(), id };
-        numbered(header.register(&self.ha_address(), &topics))
+        // A broker that creates topics on demand lists this one as inheritable.
+        let body = String::from_utf8_lossy(topics.body())
+            .replace(r#""TBW102":{"attributes":{},"order":false,"perm":6"#, r#""TBW102":{"perm":7"#);
+        numbered(header.register(&self.ha_address(), &TopicTable::encoded(body)))
     }
 }
 

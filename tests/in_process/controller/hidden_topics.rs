@@ -133,3 +133,70 @@ async fn winner_that_refuses_questions_is_judged_by_its_registrations() {
     assert!(nodes[0].running.node.table().queue("new", NAME).is_none());
     until_named(&nodes, "-t new ").await;
 }
+
+/// Too many for the history to list.
+fn many_topics(count: usize) -> Topics {
+    (0..count).map(|number| (&*format!("t{number:05}").leak(), 2)).collect::<Vec<_>>().leak()
+}
+
+/// The master joined with these topics, so the history names none. In the second case their routes end before the election.
+#[tokio::test(start_paused = true)]
+async fn topics_that_only_the_routes_had_are_named() {
+    for is_slave_routed in [true, false] {
+        let nodes = cluster(3).await;
+        let [master, slave] = group(&nodes).await;
+        master.kill().await;
+        master.resume().await;
+        register(&master, 1, many_topics(20)).await;
+        if !is_slave_routed {
+            slave.kill().await;
+            slave.resume().await;
+        }
+        sleep(Duration::from_secs(10)).await;
+        master.kill().await;
+        until_master(&nodes[0], Some(2)).await;
+        for _ in 0..3 {
+            register(&slave, 2, &[]).await;
+        }
+        until_named(&nodes, "-t t00000 -r 2 ").await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn topic_that_the_old_master_had_lost_is_not_named() {
+    // The first master creates topics on demand, so its routes are kept.
+    for (before, after) in [(&[("TBW102", 4), ("lost", 4)][..], &[("TBW102", 4)][..]), (many_topics(20), OLD)]
+    {
+        let nodes = cluster(1).await;
+        let [master, slave] = group(&nodes).await;
+        register(&master, 1, before).await;
+        sleep(Duration::from_secs(5)).await;
+        master.update(|me| me.topics = after).await;
+        for _ in 0..4 {
+            master.done(&master.identity().register_topics(1)).await;
+        }
+        let is_kept = nodes[0].running.node.table().queue(before[1].0, NAME).is_some();
+        assert_eq!(is_kept, before[0].0 == "TBW102");
+        slave.update(|me| me.topics = after).await;
+        master.kill().await;
+        until_master(&nodes[0], Some(2)).await;
+        assert_no_alert(&nodes).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn starting_winner_is_not_judged_before_it_answers_or_registers() {
+    let nodes = cluster(1).await;
+    let [master] = group(&nodes).await;
+    register(&master, 1, many_topics(20)).await;
+    register(&master, 1, WITH_NEW).await;
+    sleep(Duration::from_secs(5)).await;
+    master.update(|me| (me.refuses, me.max_offset) = (true, 100)).await;
+    master.kill().await;
+    sleep(Duration::from_secs(5)).await;
+    super::short_members::restart(&master).await;
+    assert_eq!(super::state(&nodes[0]).await.master_epoch, 2);
+    assert_no_alert(&nodes).await;
+    register(&master, 2, OLD).await;
+    until_named(&nodes, "-t new ").await;
+}

@@ -6,6 +6,7 @@
 pub(crate) mod broker;
 mod commands;
 mod failover;
+mod hidden_topics;
 mod import;
 mod maintenance;
 mod restore;

@@ -36,13 +36,14 @@ impl PendingRegistration {
         loop {
             let comparison = self.received.compare(&self.registrar, parsed, self.deadline).await?;
             let (version, mut findings) = (comparison.version, comparison.findings);
-            let Count { tally, unlisted, keeps_the_rest } = self.count(findings, parsed).await?;
+            let Count { tally, unlisted, kept, keeps_the_rest } = self.count(findings, parsed).await?;
             if keeps_the_rest && comparison.check == RegistrationCheck::Unchanged {
                 // Another tally would end the same way until the body or the group changes.
                 findings.lacks_topics = false;
                 self.received.remember_digest(&self.registrar, version, findings);
             }
-            self.conclusion = Conclusion { findings, tally, is_late: false };
+            let kept = if findings.lists_all { Some(Vec::new()) } else { kept };
+            self.conclusion = Conclusion { findings, tally, kept, is_late: false };
             self.has_restored_topic |= findings.restores_topic;
             let is_drop_due = !unlisted.is_empty();
             let step = decide(

@@ -28,6 +28,14 @@ impl PendingRegistration {
         }
         self.registrar.conflicts.accepted(self.received.key());
         let table = self.registrar.table();
+        if let Some(kept) = self.conclusion.kept.as_ref().filter(|_| !self.conclusion.is_late) {
+            self.registrar.controller.note_unlisted(
+                &table,
+                self.received.broker(),
+                &self.received.key().address,
+                kept,
+            );
+        }
         if let Some(live) = table.live(self.received.key()).filter(|_| !self.conclusion.is_late) {
             self.record_claim(live, revision);
         }

@@ -1432,7 +1432,7 @@ components:
             required: [topic, command]
             properties:
               topic: {type: string}
-              command: {type: string, description: "The `mqadmin` command that creates it again"}
+              command: {type: string, description: "The `mqadmin` command that creates it again, without its attributes (`-a`) and order (`-o`), which the nodes do not know"}
         problem:
           description: Why the group has no master or no failover
           type: [object, "null"]

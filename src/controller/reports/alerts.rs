@@ -1,7 +1,7 @@
 //! The controller's alerts.
 
 use super::SAFE_RETURN;
-use super::hidden::HiddenTopic;
+use super::hidden::{HiddenTopic, UNKNOWN_OPTIONS};
 use crate::controller::decisions::claims::Claims;
 use crate::controller::decisions::hidden_topics::HiddenTopics;
 use crate::controller::decisions::observed::Observed;
@@ -213,7 +213,7 @@ impl Summary {
         let commands: Vec<_> =
             self.hidden_topics.iter().map(|hidden| format!("`{}`", hidden.command)).collect();
         let hidden_advice =
-            format!("Run {}. `raft-namesrv controller status --json` lists all", commands.join(", "));
+            format!("Run {}. {UNKNOWN_OPTIONS}. `raft-namesrv controller status --json` lists all", commands.join(", "));
         let no_master_advice = format!("{STATUS}. {SAFE_RETURN}");
         let texts = [
             ("no living master", no_master_advice.as_str()),

@@ -7,6 +7,9 @@ use std::fmt;
 use storage::RouteInfo;
 use storage::command::{Name, QueueConfig};
 
+/// Registrations carry these, but the tables do not keep them.
+pub(super) const UNKNOWN_OPTIONS: &str = "Add any attributes (-a, such as +message.type=FIFO) and -o that a topic had, which \
+    the nodes do not know; otherwise a FIFO, delay or transaction topic becomes a normal one";
 /// The number of a group's topics that the status and the log name.
 const NAMED_MAX: usize = 10;
 
@@ -50,7 +53,7 @@ impl fmt::Display for HiddenTopic {
         write!(
             f,
             "the new master lacks the topic {topic} or some of its queues, so their messages cannot be read. \
-             Create it again with `{command}`"
+             Create it again with `{command}`. {UNKNOWN_OPTIONS}"
         )
     }
 }

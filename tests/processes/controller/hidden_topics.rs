@@ -22,5 +22,6 @@ async fn reports_stay_short_and_json_has_every_command() {
     assert!(text.contains("lacks 9990 other topics"), "{text}");
     for report in [text, alerts, log] {
         assert!((1..=15).contains(&report.matches("mqadmin updateTopic").count()), "{report}");
+        assert!(report.contains("+message.type=FIFO"), "{report}");
     }
 }

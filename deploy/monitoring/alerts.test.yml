@@ -319,6 +319,17 @@ tests:
         eval_time: 20m
         exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
 
+  - name: NamesrvSlaveLacksTopics
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_broker_names_marked{job="namesrv-a",instance="1",mark="uncopied_topics"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_broker_names_marked{job="namesrv-b",instance="1",mark="uncopied_topics"}', values: 1 0x29}
+    alert_rule_test: [{alertname: NamesrvSlaveLacksTopics, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvSlaveLacksTopics",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
   - name: NamesrvAddressClash
     interval: 1m
     input_series:

@@ -253,6 +253,15 @@ groups:
           summary: "A controlled broker group of {{ $labels.job }} has only its master in sync, so it cannot fail over."
           description: "raft-namesrv controller status shows the lag of each replica. mqadmin cleanBrokerMetadata -a NODE_ADDRESS -c CLUSTER -bn NAME -b ID removes one that is gone for good."
 
+      - alert: NamesrvSlaveLacksTopics
+        expr: |
+          max by (job) (rocketmq_namesrv_broker_names_marked{mark="uncopied_topics"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A slave of {{ $labels.job }} fails to copy its master's topics, so a failover to it would hide their messages."
+          description: "raft-namesrv controller status names the replica, the topics and the known causes."
+
       - alert: NamesrvUncleanElection
         expr: |
           max by (job) (rocketmq_namesrv_controller_problem_groups{problem="unclean_election"}) > 0

@@ -141,7 +141,7 @@ pub(super) async fn views(
 pub(crate) async fn observe(running: &RunningNode) -> Observations {
     running
         .service
-        .with_twins(Observations::collect(&running.liveness, Instant::now() + LEADER_TIMEOUT).await)
+        .with_own_findings(Observations::collect(&running.liveness, Instant::now() + LEADER_TIMEOUT).await)
 }
 
 pub(crate) fn groups(running: &RunningNode, table: &RouteInfo, seen: &Observations) -> Vec<GroupHealth> {

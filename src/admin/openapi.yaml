@@ -1166,7 +1166,7 @@ components:
       type: string
       x-extensible-enum: [
         conflict, lost, no-master, address-clash, held, frozen, overdue, single-copy, write-wiped, replica-lost, paused,
-        drained, excluded, one-node,
+        drained, excluded, one-node, uncopied-topics,
       ]
 
     MarkInfo:
@@ -1433,6 +1433,15 @@ components:
             properties:
               topic: {type: string}
               command: {type: string, description: "The `mqadmin` command that creates it again, without its attributes (`-a`) and order (`-o`), which the nodes do not know"}
+        uncopiedTopics:
+          description: The members of the SyncStateSet that have lacked topics of their master for two minutes
+          type: array
+          items:
+            type: object
+            required: [id, topics]
+            properties:
+              id: {type: integer, description: "The replica ID"}
+              topics: {type: array, items: {type: string}}
         problem:
           description: Why the group has no master or no failover
           type: [object, "null"]

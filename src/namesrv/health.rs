@@ -41,6 +41,8 @@ pub(crate) struct Observations {
     pub(crate) only_nodes: BTreeMap<BrokerKey, NodeId>,
     /// The brokers that exist twice, with their hosts, as this node sees them.
     pub(crate) twins: BTreeMap<BrokerKey, BTreeSet<IpAddr>>,
+    /// The controlled groups with a member that fails to copy topics, as this node sees them.
+    pub(crate) with_uncopied_topics: BTreeSet<Name>,
     /// The number of brokers that no running node has heard.
     pub(crate) unheard: Option<u64>,
 }
@@ -53,7 +55,7 @@ impl Observations {
             liveness.sole_sessions(deadline),
             liveness.unheard(deadline)
         );
-        Self { idle_ms, held: held.map(BTreeSet::from_iter), only_nodes, twins: BTreeMap::new(), unheard }
+        Self { idle_ms, held: held.map(BTreeSet::from_iter), only_nodes, unheard, ..Self::default() }
     }
 
     /// Returns the marks that say that a process may be dead.
@@ -176,6 +178,7 @@ fn group(
         (!lost.is_empty() && registered.is_none(), Mark::Lost),
         (!has_master(table, broker), Mark::NoMaster),
         (is_single_copy(table, broker, has_lost_replica && members.len() == 1), Mark::SingleCopy),
+        (seen.with_uncopied_topics.contains(broker), Mark::UncopiedTopics),
         (is_wiped(table, broker), Mark::WriteWiped),
         (has_lost_replica, Mark::ReplicaLost),
         (controlled.is_some() && table.pause(broker).is_some(), Mark::Paused),

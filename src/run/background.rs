@@ -61,6 +61,8 @@ impl BackgroundTasks {
         tasks.spawn("hidden topics", async move { controller.watch_topics(&*brokers).await });
         let (controller, brokers) = (Arc::clone(&running.service.controller), Arc::clone(&running.brokers));
         tasks.spawn("loss policies", async move { controller.ask_members(&*brokers).await });
+        let (controller, brokers) = (Arc::clone(&running.service.controller), Arc::clone(&running.brokers));
+        tasks.spawn("uncopied topics", async move { controller.watch_slaves(&*brokers).await });
         // Only the first call returns them, and this is it.
         let Some(mut roles) = running.service.take_role_notices() else { return tasks };
         if let Some(outbox) = outbox {

@@ -9,7 +9,7 @@ use std::fmt;
 pub(super) fn write(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::Result {
     let table = &running.node.table();
     // A scrape must not wait for the leader, so the marks that only it knows are left out.
-    let groups = fleet::groups(running, table, &running.service.with_twins(Observations::default()));
+    let groups = fleet::groups(running, table, &running.service.with_own_findings(Observations::default()));
     let marks =
         Mark::ALL.into_iter().filter(|mark| !matches!(mark, Mark::Held | Mark::Overdue | Mark::OneNode));
     let count = |mark: Mark| {

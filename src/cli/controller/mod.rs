@@ -115,6 +115,9 @@ async fn status(name: Option<&str>, target: &Target) -> Result<(), Failure> {
         for line in HiddenTopic::lines(group.hidden_topics.iter(), group.hidden_topics.len()) {
             output::line(&format!("{}: {line}", group.broker))?;
         }
+        for uncopied in &group.uncopied_topics {
+            output::line(&format!("{}: {uncopied}", group.broker))?;
+        }
     }
     Ok(())
 }

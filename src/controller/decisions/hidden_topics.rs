@@ -14,6 +14,8 @@ use storage::{Position, RouteInfo};
 const REPORTED_FOR_MS: u64 = 3_600_000;
 /// A master that does not answer is asked again for this long, and after that only when it has changed.
 const RETRIED_FOR_MS: u64 = 60_000;
+/// A broker creates these again when their consumers connect.
+pub(super) const RETRY_PREFIX: &str = "%RETRY%";
 
 /// Both by broker name.
 #[derive(Debug, Default)]

@@ -2,6 +2,7 @@
 //!
 //! - `observed`: which replicas are alive, and whether a group's state can be trusted.
 //! - `claims`, `readmissions`, `hidden_topics`: what this node has seen of changes of role.
+//! - `uncopied_topics`: which slaves fail to copy their master's topics.
 //! - `replacement`, `departure`, `candidacy`, `restarts`, `shortfall`: whether a master may be replaced, and whether a replica may win.
 //! - `loss_policy`: whether a group waits for messages that its members lack.
 //! - `winner`, `election`, `fence`, `recovery`: who wins, and what that does to a group.
@@ -25,5 +26,6 @@ pub(super) mod replies;
 pub(super) mod restarts;
 pub(super) mod rules;
 pub(super) mod shortfall;
+pub(super) mod uncopied_topics;
 pub(super) mod watchdog;
 pub(super) mod winner;

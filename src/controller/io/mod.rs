@@ -1,8 +1,8 @@
 //! The parts that wait: for surveys, for Raft and for brokers. They leave the rules to [`super::decisions`].
 //!
 //! - `leader`: the leader's task.
-//! - `brokers`: the questions to brokers, which `inquiry`, `topics`, `topic_watch`, `fence_probe`, `loss_policy` and
-//!   `stopping_masters` ask.
+//! - `brokers`: the questions to brokers, which `inquiry`, `topics`, `topic_watch`, `fence_probe`, `loss_policy`,
+//!   `slave_watch` and `stopping_masters` ask.
 //! - `operations`, `switchover`, `maintenance`: an operator's commands.
 
 pub(super) mod brokers;
@@ -12,6 +12,7 @@ pub(super) mod leader;
 pub(super) mod loss_policy;
 pub(super) mod maintenance;
 pub(super) mod operations;
+pub(super) mod slave_watch;
 pub(super) mod stopping_masters;
 pub(super) mod switchover;
 pub(super) mod topic_watch;

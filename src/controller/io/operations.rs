@@ -8,6 +8,7 @@ use crate::controller::decisions::shortfall::Shortfall;
 use crate::controller::decisions::winner::{NoElection, Occasion};
 use crate::controller::reports::hidden::HiddenTopic;
 use crate::controller::reports::status::GroupStatus;
+use crate::controller::reports::uncopied::Uncopied;
 use crate::controller::{Caller, Controller, Error, RETRY_DELAY};
 use crate::liveness::NEXT_HEARTBEAT_WITHIN;
 use std::time::Duration;
@@ -32,8 +33,11 @@ impl Controller {
         }
         let status = |broker: &Name| {
             let status = GroupStatus::of(&self.observe(&table, broker, &survey), self.runtime.unix_ms());
-            let hidden_topics = HiddenTopic::all(&self.troubles.lock().hidden, &table, broker).collect();
-            GroupStatus { hidden_topics, ..status }
+            let troubles = self.troubles.lock();
+            let hidden_topics = HiddenTopic::all(&troubles.hidden, &table, broker).collect();
+            let uncopied_topics =
+                troubles.uncopied.of(broker).map(|(id, topics)| Uncopied { id, topics }).collect();
+            GroupStatus { hidden_topics, uncopied_topics, ..status }
         };
         Ok(brokers.iter().map(status).collect())
     }

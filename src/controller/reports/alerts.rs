@@ -6,6 +6,7 @@ use crate::controller::decisions::claims::Claims;
 use crate::controller::decisions::hidden_topics::HiddenTopics;
 use crate::controller::decisions::observed::Observed;
 use crate::controller::decisions::rules::Refusal;
+use crate::controller::decisions::uncopied_topics::UncopiedTopics;
 use crate::liveness::Survey;
 use raft::{Alert, AlertKey};
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +43,7 @@ pub(in crate::controller) struct Troubles {
     held: Vec<Name>,
     pub(in crate::controller) claims: Claims,
     pub(in crate::controller) hidden: HiddenTopics,
+    pub(in crate::controller) uncopied: UncopiedTopics,
 }
 
 /// The groups that need attention, by kind of problem.
@@ -212,8 +214,10 @@ impl Summary {
         };
         let commands: Vec<_> =
             self.hidden_topics.iter().map(|hidden| format!("`{}`", hidden.command)).collect();
-        let hidden_advice =
-            format!("Run {}. {UNKNOWN_OPTIONS}. `raft-namesrv controller status --json` lists all", commands.join(", "));
+        let hidden_advice = format!(
+            "Run {}. {UNKNOWN_OPTIONS}. `raft-namesrv controller status --json` lists all",
+            commands.join(", ")
+        );
         let no_master_advice = format!("{STATUS}. {SAFE_RETURN}");
         let texts = [
             ("no living master", no_master_advice.as_str()),

@@ -2,6 +2,7 @@
 
 use super::SAFE_RETURN;
 use super::hidden::HiddenTopic;
+use super::uncopied::Uncopied;
 use crate::controller::decisions::candidacy::{self, ranked, veto};
 use crate::controller::decisions::observed::{Claim, Observed, Presence};
 use crate::controller::decisions::replacement::{Objection, may_replace};
@@ -34,6 +35,8 @@ pub(crate) struct GroupStatus {
     pub(crate) maintenance: Vec<Maintenance>,
     #[serde(default)]
     pub(crate) hidden_topics: Vec<HiddenTopic>,
+    #[serde(default)]
+    pub(crate) uncopied_topics: Vec<Uncopied>,
 }
 
 /// A directive that applies to a group.
@@ -110,6 +113,7 @@ impl GroupStatus {
             replicas: replicas.collect(),
             maintenance: maintenance(seen),
             hidden_topics: Vec::new(),
+            uncopied_topics: Vec::new(),
             problem: problem(seen, unix_ms).map(|(code, text)| Problem {
                 code: code.to_owned(),
                 text: text + &return_advice(seen, code) + &removal_advice(seen),

@@ -14,6 +14,7 @@ pub(crate) enum Mark {
     Frozen,
     Overdue,
     SingleCopy,
+    UncopiedTopics,
     WriteWiped,
     ReplicaLost,
     Paused,
@@ -46,7 +47,7 @@ pub(crate) struct MarkInfo {
 }
 
 impl Mark {
-    pub(crate) const ALL: [Self; 14] = [
+    pub(crate) const ALL: [Self; 15] = [
         Self::Conflict,
         Self::Lost,
         Self::NoMaster,
@@ -55,6 +56,7 @@ impl Mark {
         Self::Frozen,
         Self::Overdue,
         Self::SingleCopy,
+        Self::UncopiedTopics,
         Self::WriteWiped,
         Self::ReplicaLost,
         Self::Paused,
@@ -79,6 +81,7 @@ impl Mark {
             Self::Frozen => "frozen",
             Self::Overdue => "heartbeat overdue",
             Self::SingleCopy => "one copy left, sends may be refused",
+            Self::UncopiedTopics => "a slave lacks topics",
             Self::WriteWiped => "write permission wiped",
             Self::ReplicaLost => "replica lost",
             Self::Paused => "elections paused",
@@ -97,6 +100,7 @@ impl Mark {
             Self::Lost | Self::Held | Self::Frozen => (Level::Bad, self.text()),
             Self::Overdue => (Level::Warn, "overdue"),
             Self::SingleCopy => (Level::Warn, "with one copy left"),
+            Self::UncopiedTopics => (Level::Warn, "with a slave that lacks topics"),
             Self::WriteWiped => (Level::Warn, "without write permission"),
             Self::ReplicaLost => (Level::Warn, "with a lost replica"),
             Self::Paused => (Level::Warn, "with paused elections"),
@@ -126,6 +130,9 @@ impl Mark {
             Self::Overdue => "A process is late with its heartbeat, and will be removed at its timeout.",
             Self::SingleCopy => {
                 "Only the master has the messages. It refuses sends if its settings require a slave."
+            }
+            Self::UncopiedTopics => {
+                "A slave in sync fails to copy its master's topics, so a failover to it would hide their messages."
             }
             Self::WriteWiped => "All of its topics are read-only, or most of them after a wipe.",
             Self::ReplicaLost => "A process died within the past hour, and has not returned.",

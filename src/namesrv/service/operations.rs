@@ -22,9 +22,10 @@ use tokio::time::{Instant, timeout};
 const VERSION_WAIT: Duration = Duration::from_secs(1);
 
 impl Service {
-    /// Adds what only this node's registrations show.
-    pub(crate) fn with_twins(&self, seen: Observations) -> Observations {
-        Observations { twins: self.registrar.twins(), ..seen }
+    /// Adds what only this node's registrations and questions to brokers show.
+    pub(crate) fn with_own_findings(&self, seen: Observations) -> Observations {
+        let with_uncopied_topics = self.controller.groups_with_uncopied_topics();
+        Observations { twins: self.registrar.twins(), with_uncopied_topics, ..seen }
     }
 
     pub(super) fn operate(

@@ -56,6 +56,8 @@ pub(crate) struct Identity {
     pub(crate) ignores: bool,
     /// How often it was asked for its settings.
     pub(crate) asked: usize,
+    /// How often it was asked for its topics.
+    pub(crate) listed: usize,
     pub(crate) settings: &'static str,
     /// The topics in its answer to code 21 besides the built-in ones, with their numbers of queues.
     pub(crate) topics: &'static [(&'static str, u8)],
@@ -77,6 +79,7 @@ impl Identity {
             refuses: false,
             ignores: false,
             asked: 0,
+            listed: 0,
             topics: &[],
             settings: "allAckInSyncStateSet=true\nminInSyncReplicas=2\ninSyncReplicas=1\n",
             timeout,
@@ -525,6 +528,7 @@ async fn receive_notices(
         match connection.next().await {
             Ok(request) if !request.is_oneway() => {
                 identity.lock().unwrap().asked += usize::from(request.code == GET_BROKER_CONFIG);
+                identity.lock().unwrap().listed += usize::from(request.code == 21);
                 let me = identity.lock().unwrap().clone();
                 if me.ignores {
                     ignored.push(connection);

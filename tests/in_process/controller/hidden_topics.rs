@@ -8,13 +8,13 @@ use raft_namesrv::test_kit::peek_alerts;
 use std::time::Duration;
 use tokio::time::sleep;
 
-type Topics = &'static [(&'static str, u8)];
+pub(super) type Topics = &'static [(&'static str, u8)];
 
 const OLD: Topics = &[("old", 4)];
 const WITH_NEW: Topics = &[("old", 4), ("new", 8), ("%RETRY%group", 1)];
 
 /// Gives a master these topics, and registers them.
-async fn register(master: &Replica, epoch: i32, topics: Topics) {
+pub(super) async fn register(master: &Replica, epoch: i32, topics: Topics) {
     master.update(|me| me.topics = topics).await;
     assert_eq!(master.ask(&master.identity().register_topics(epoch)).await.code, 0);
 }
@@ -45,7 +45,7 @@ async fn assert_no_alert(nodes: &[Node]) {
     assert_eq!(nodes.iter().find_map(alert), None);
 }
 
-async fn delete(node: &Node, topic: &str) {
+pub(super) async fn delete(node: &Node, topic: &str) {
     assert_eq!(ask(node.address(), &request(216, &[("topic", topic)])).await.code, 0);
 }
 

@@ -15,6 +15,7 @@ mod routes;
 mod shared_faults;
 mod short_members;
 mod switchover;
+mod uncopied_topics;
 mod upgrade;
 
 use crate::client::request;

@@ -1,6 +1,7 @@
 //! The topics that a group had before an election. Its routes do not show them for long: they end with its last
 //! broker, and they follow the winner. So each node copies them when a master goes, and adds what the history has since.
 
+use super::RETRY_PREFIX;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::command::{MASTER_ID, Name, QueueConfig};
 use storage::controller::{Decided, GroupChange};
@@ -12,8 +13,6 @@ use storage::{Position, RouteInfo};
 const LATE_FOR_MS: u64 = 30_000;
 /// By then, such a topic would have been dropped again.
 const DROPPED_WITHIN_MS: u64 = 600_000;
-/// A broker creates these again when their consumers connect.
-const RETRY_PREFIX: &str = "%RETRY%";
 
 /// Each topic with its queues, and with a position at which it had them.
 pub(super) type Topics = BTreeMap<Name, (QueueConfig, Position)>;

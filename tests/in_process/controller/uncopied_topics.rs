@@ -1,0 +1,81 @@
+//! A slave that is in sync, but fails to copy its master's topics.
+
+use super::broker::Replica;
+use super::hidden_topics::{Topics, delete, register};
+use super::{NAME, cluster, group, until_master};
+use crate::nodes::Node;
+use raft_namesrv::test_kit::alerts_and_marks;
+use std::time::Duration;
+use tokio::time::sleep;
+
+const ORDERS: Topics = &[("orders", 4)];
+
+async fn is_marked(node: &Node) -> bool {
+    alerts_and_marks(&node.running).await.1.contains(&(NAME.into(), "a slave lacks topics"))
+}
+
+/// Lets time pass, while the brokers stay in the routes.
+async fn pass(seconds: u64, [master, slave]: &[Replica; 2]) {
+    for _ in 0..seconds / 10 {
+        master.done(&master.identity().register_topics(1)).await;
+        slave.done(&slave.identity().register_route(false, 1)).await;
+        sleep(Duration::from_secs(10)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_is_marked_after_two_minutes_and_until_it_has_the_topic() {
+    let nodes = cluster(1).await;
+    let group = group(&nodes).await;
+    pass(40, &group).await;
+    register(&group[0], 1, ORDERS).await;
+    pass(110, &group).await;
+    assert!(!is_marked(&nodes[0]).await);
+    pass(60, &group).await;
+    assert!(is_marked(&nodes[0]).await);
+    group[1].update(|me| me.topics = ORDERS).await;
+    pass(40, &group).await;
+    assert!(!is_marked(&nodes[0]).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn marked_member_still_wins() {
+    let nodes = cluster(1).await;
+    let group = group(&nodes).await;
+    register(&group[0], 1, ORDERS).await;
+    pass(170, &group).await;
+    assert!(is_marked(&nodes[0]).await);
+    group[0].kill().await;
+    until_master(&nodes[0], Some(2)).await;
+    sleep(Duration::from_secs(10)).await;
+    assert!(!is_marked(&nodes[0]).await);
+}
+
+/// The slave is always one change behind, also when the same name comes and goes.
+#[tokio::test(start_paused = true)]
+async fn topics_that_come_and_go_are_not_marked() {
+    for reuses_name in [false, true] {
+        let nodes = cluster(1).await;
+        let group = group(&nodes).await;
+        for round in 1..=18 {
+            let name = &*format!("t{}", if reuses_name { 0 } else { round }).leak();
+            register(&group[0], 1, vec![(name, round), ("%RETRY%group", 1)].leak()).await;
+            pass(10, &group).await;
+            assert!(nodes[0].running.node.table().queue(name, NAME).is_some());
+            assert!(!is_marked(&nodes[0]).await, "round {round}");
+            delete(&nodes[0], name).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn quiet_group_is_asked_once_even_if_its_routes_keep_a_lost_topic() {
+    let nodes = cluster(1).await;
+    let group = group(&nodes).await;
+    register(&group[0], 1, &[("TBW102", 4), ("lost", 4)]).await;
+    register(&group[0], 1, &[("TBW102", 4)]).await;
+    group[1].update(|me| me.topics = &[("TBW102", 4)]).await;
+    pass(170, &group).await;
+    assert!(nodes[0].running.node.table().queue("lost", NAME).is_some());
+    assert_eq!((is_marked(&nodes[0]).await, group[1].identity().listed), (false, 1));
+}

@@ -14,8 +14,10 @@ check_failover() {
   target=$(other_than "$oldest_replica" "$(eventually_print master)")
   switch_over "$target" 'mqadmin electMaster' elect_with_mqadmin
   commit_offset
+  create_typed_topic
   check_killed_master
   check_offset
+  check_topics
   restart_replica "$killed"
   check 'the old master returns as a slave' eventually 120 has_in_sync 3
   go_on
@@ -29,6 +31,21 @@ check_failover() {
   removed=$(other_than "$target")
   check_cleaning "$removed"
   check_restart_of_all "$target" "$(other_than "$target" "$removed")"
+}
+
+# A 5.3.3 slave loses topics once one has an attribute.
+copies_attributes() { [ "$release" != 5.3.3 ]; }
+
+create_typed_topic() {
+  copies_attributes || return 0
+  check 'a FIFO topic is created' soon admin 'create topic to .* success' updateTopic -t Fifo -c InteropCluster -a +message.type=FIFO
+  check '  which the slaves copy, with its attribute' eventually 60 all_have topics.json FIFO
+}
+
+check_topics() {
+  copies_attributes || return 0
+  check '  and the FIFO topic' soon admin 'broker-a +0 ' topicStatus -t Fifo
+  check '  and no topic is reported missing' prints '"hiddenTopics": ?\[\]' controller status broker-a --json
 }
 
 # A 5.5.0 slave cannot read its master's consumer offsets.

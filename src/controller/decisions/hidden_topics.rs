@@ -37,12 +37,12 @@ struct Watch {
 }
 
 impl HiddenTopics {
-    /// Takes two successive views of the tables.
-    pub(in crate::controller) fn follow(&mut self, before: &RouteInfo, table: &RouteInfo) {
-        self.former.retain(|broker, _| !table.controlled_group(broker).is_absent());
-        for (broker, _) in table.controlled_groups() {
-            self.former.entry(broker.clone()).or_default().follow(broker, before, table);
-        }
+    /// Forgets the groups that are gone, and the elections that are old.
+    pub(in crate::controller) fn prune(&mut self, table: &RouteInfo, unix_ms: u64) {
+        let exists = |broker: &Name| !table.controlled_group(broker).is_absent();
+        self.former.retain(|broker, _| exists(broker));
+        self.watches
+            .retain(|broker, watch| watch.elected.is_some_and(|at| is_recent(at, unix_ms)) && exists(broker));
     }
 
     /// Takes the topics that are routed to a master although it does not list them. No election can hide those.
@@ -59,30 +59,32 @@ impl HiddenTopics {
         }
     }
 
-    /// Returns the broker names whose masters should be asked for their topics.
-    pub(in crate::controller) fn due(&mut self, table: &RouteInfo, unix_ms: u64) -> Vec<Name> {
-        let is_recent = |elected: &Decided| unix_ms < elected.unix_ms.saturating_add(REPORTED_FOR_MS);
-        self.watches.retain(|broker, watch| {
-            watch.elected.as_ref().is_some_and(is_recent) && !table.controlled_group(broker).is_absent()
-        });
-        let mut due = Vec::new();
-        for (broker, group) in table.controlled_groups().filter(|(_, group)| group.former_master.is_some()) {
-            let Some(elected) = group.notes.elected.filter(is_recent) else { continue };
-            let watch = self.watches.entry(broker.clone()).or_default();
-            if watch.elected.replace(elected) != Some(elected) {
-                let former = self.former.entry(broker.clone()).or_default().take(table, broker, elected);
-                former::merge(&mut watch.awaited, former);
-                watch.asked_at = None;
-            }
-            watch.awaited.retain(|topic, (_, at)| table.last_deletion(topic) < Some(*at));
-            if group.master.is_some()
-                && !watch.awaited.is_empty()
-                && watch.asked_at != Some(table.group_version(broker))
-            {
-                due.push(broker.clone());
-            }
+    /// Follows a group from the tables `before` to the current ones. Returns whether its master should be asked for its
+    /// topics. After a change of master, this scans all topics.
+    pub(in crate::controller) fn follow(
+        &mut self,
+        broker: &Name,
+        before: Option<&RouteInfo>,
+        table: &RouteInfo,
+        unix_ms: u64,
+    ) -> bool {
+        let (group, former) =
+            (table.controlled_group(broker), self.former.entry(broker.clone()).or_default());
+        if let Some(before) = before {
+            former.follow(broker, before, table);
         }
-        due
+        let elected =
+            group.notes.elected.filter(|at| group.former_master.is_some() && is_recent(*at, unix_ms));
+        let Some(elected) = elected else { return false };
+        let watch = self.watches.entry(broker.clone()).or_default();
+        if watch.elected.replace(elected) != Some(elected) {
+            former::merge(&mut watch.awaited, former.take(table, broker, elected));
+            watch.asked_at = None;
+        }
+        watch.awaited.retain(|topic, (_, at)| table.last_deletion(topic) < Some(*at));
+        group.master.is_some()
+            && !watch.awaited.is_empty()
+            && watch.asked_at != Some(table.group_version(broker))
     }
 
     /// Takes the number of read queues of each topic on a master, if it has answered. `table` is from before the question.
@@ -124,4 +126,8 @@ fn has_master_registered(table: &RouteInfo, broker: &Name) -> bool {
     let survey = Survey::default();
     let seen = Observed::new(table, broker, &survey);
     seen.group.master.is_some_and(|master| seen.has_registered_role(master))
+}
+
+fn is_recent(elected: Decided, unix_ms: u64) -> bool {
+    unix_ms < elected.unix_ms.saturating_add(REPORTED_FOR_MS)
 }

@@ -25,14 +25,25 @@ impl Controller {
             if !table.is_controller() {
                 before = None;
             } else if self.node.is_current() {
-                if let Some(before) = before.replace(Arc::clone(&table)) {
-                    self.troubles.lock().hidden.follow(&before, &table);
-                }
-                let due = self.troubles.lock().hidden.due(&table, self.runtime.unix_ms());
+                let due = self.masters_to_ask(before.replace(Arc::clone(&table)), &table).await;
                 let ask = |broker| self.ask_for_topics(brokers, &table, broker);
                 stream::iter(due).for_each_concurrent(QUESTIONS_MAX, ask).await;
             }
         }
+    }
+
+    /// Takes one group at a time, so that many failovers at once do not hold up elections and registrations.
+    async fn masters_to_ask(&self, before: Option<Arc<RouteInfo>>, table: &RouteInfo) -> Vec<Name> {
+        let (unix_ms, mut due) = (self.runtime.unix_ms(), Vec::new());
+        self.troubles.lock().hidden.prune(table, unix_ms);
+        let brokers: Vec<Name> = table.controlled_groups().map(|(broker, _)| broker.clone()).collect();
+        for broker in brokers {
+            if self.troubles.lock().hidden.follow(&broker, before.as_deref(), table, unix_ms) {
+                due.push(broker);
+            }
+            tokio::task::yield_now().await;
+        }
+        due
     }
 
     async fn ask_for_topics(&self, brokers: &dyn Brokers, table: &RouteInfo, broker: Name) {

@@ -36,8 +36,9 @@ fn reports<const N: usize>(mut fleet: Fleet, unix_ms: u64, times: [u64; N]) -> [
     fleet.update(0, group, GroupChange::Confirmed { id: 2, master_epoch: 2 });
     let mut hidden = HiddenTopics::default();
     times.map(|now| {
-        for broker in hidden.due(&fleet.table, now) {
-            hidden.note(&fleet.table, &broker, Some(&BTreeMap::new()), now);
+        hidden.prune(&fleet.table, now);
+        if hidden.follow(&fleet.names[0], None, &fleet.table, now) {
+            hidden.note(&fleet.table, &fleet.names[0], Some(&BTreeMap::new()), now);
         }
         hidden.of("g0").any(|(topic, _)| topic == "new")
     })

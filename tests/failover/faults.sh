@@ -101,7 +101,7 @@ lag_and_kill_master() {
   choice=2 lasts=2000 # the master, which stays down
   pick_victim || return 0
   note_fault 'lagging slaves of a killed master' "$victim"
-  lasts=7000 filter "lag_${victim##*-}" "tcp sport $((broker_port[$victim] + 1)) drop"
+  lasts=7000 filter "lag_${victim##*-}" "tcp sport $((${broker_port["$victim"]} + 1)) drop"
   pass_time "$lasts"
   kill_victim
 }

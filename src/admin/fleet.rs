@@ -3,7 +3,9 @@
 use super::api::{self, BrokerView};
 use super::error::ApiError;
 use super::freshness::Freshness;
-use crate::namesrv::health::{self, GroupHealth, Mark, MarkInfo, Observations, StrandedZone, TopicSample};
+use crate::namesrv::health::{
+    self, GroupHealth, Mark, MarkInfo, Observations, StrandedZone, TopicSample, Unlisted,
+};
 use crate::namesrv::operations::ViewSpec;
 use crate::node::RunningNode;
 use axum::Json;
@@ -36,6 +38,9 @@ pub(crate) struct FleetView {
     pub(crate) unwritable_topics: TopicSample,
     #[serde(default)]
     pub(crate) stranded_zones: Vec<StrandedZone>,
+    /// The routed topics that their masters lack, of the broker name and the topic in the query.
+    #[serde(default)]
+    pub(crate) unlisted: Vec<Unlisted>,
     /// All marks, the most severe first.
     #[serde(default)]
     pub(crate) legend: Vec<MarkInfo>,
@@ -99,6 +104,10 @@ fn fleet(running: &RunningNode, table: &RouteInfo, seen: &Observations, query: &
         groups,
         unwritable_topics,
         stranded_zones: health::zones_stranded_now(table),
+        unlisted: Unlisted::select(table, seen, |broker, topic| {
+            query.broker.as_ref().is_none_or(|wanted| wanted == broker)
+                && query.topic.as_ref().is_none_or(|wanted| wanted == topic)
+        }),
         legend: Mark::ALL.map(Mark::info).into(),
     }
 }

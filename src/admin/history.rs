@@ -5,7 +5,7 @@ mod handovers;
 
 pub(crate) use handovers::Handovers;
 
-use crate::namesrv::health::{self, GroupHealth, Mark};
+use crate::namesrv::health::{self, GroupHealth, Mark, Observations, Unlisted};
 use crate::namesrv::suspensions::routed_queues;
 use crate::util::address::is_same;
 use crate::util::phrases::{counted, first_of};
@@ -73,6 +73,9 @@ pub(crate) struct MarkedHistory {
     /// For a topic: whether it has a writable queue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) writable: Option<bool>,
+    /// For a topic or a broker name: where the topic, or which topics, are routed although the master lacks them.
+    #[serde(default)]
+    pub(crate) unlisted: Vec<Unlisted>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,7 +85,13 @@ pub(crate) struct MarkedName {
 }
 
 impl MarkedHistory {
-    pub(super) fn new(table: &RouteInfo, about: &str, limit: usize, groups: Vec<GroupHealth>) -> Self {
+    pub(super) fn new(
+        table: &RouteInfo,
+        about: &str,
+        limit: usize,
+        groups: Vec<GroupHealth>,
+        seen: &Observations,
+    ) -> Self {
         let subject = Subject::new(table, about);
         let is_related = |group: &GroupHealth| {
             group.broker == about
@@ -95,6 +104,7 @@ impl MarkedHistory {
             history: HistoryView::new(table, about, limit),
             marked: marked.map(|GroupHealth { broker, marks, .. }| MarkedName { broker, marks }).collect(),
             writable: table.topic_row(about).map(|topic| health::is_writable(table, topic)),
+            unlisted: Unlisted::select(table, seen, |broker, topic| broker == about || topic == about),
         }
     }
 }

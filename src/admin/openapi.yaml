@@ -1208,7 +1208,7 @@ components:
             marks: {$ref: "#/components/schemas/Marks", description: "Those of the process and of its name"}
 
     Fleet:
-      description: The health of brokers and topics. The query affects only `groups`.
+      description: The health of brokers and topics. The query affects only `groups` and `unlisted`.
       type: object
       required: [revision, healthy, brokerNames, groups, unwritableTopics, strandedZones, legend]
       properties:
@@ -1227,7 +1227,18 @@ components:
             properties:
               zone: {type: string, description: "In lower case"}
               topics: {$ref: "#/components/schemas/TopicSample"}
+        unlisted: {$ref: "#/components/schemas/Unlisted"}
         legend: {type: array, items: {$ref: "#/components/schemas/MarkInfo"}, description: "All marks, the most severe first"}
+
+    Unlisted:
+      description: The topics that stay routed to a master that does not list them, as this node sees them. Absent in older releases.
+      type: array
+      items:
+        type: object
+        required: [broker, topics]
+        properties:
+          broker: {type: string}
+          topics: {$ref: "#/components/schemas/TopicSample"}
 
     TopicSample:
       description: A set of topics
@@ -1334,6 +1345,7 @@ components:
               broker: {type: string}
               marks: {$ref: "#/components/schemas/Marks"}
         writable: {type: boolean, description: "Only for a topic: whether producers have a queue to send to"}
+        unlisted: {$ref: "#/components/schemas/Unlisted"}
 
     ChangePage:
       description: A page of history records

@@ -147,7 +147,8 @@ async fn history(State(running): State<RunningNode>, Query(query): Query<History
         (Some(about), None, None, None, None, None) => {
             let seen = fleet::observe(&running).await;
             let collect = move || {
-                Json(MarkedHistory::new(&table, &about, limit, fleet::groups(&running, &table, &seen)))
+                let groups = fleet::groups(&running, &table, &seen);
+                Json(MarkedHistory::new(&table, &about, limit, groups, &seen))
             };
             return raft::background(collect)
                 .await

@@ -196,6 +196,7 @@ fn as_json(lookup: &RouteLookup, discovered: bool, fleet: Option<&FleetView>) ->
                 "stale": is_stale,
                 "marked": health.marked(),
                 "writable": health.writable,
+                "unlisted": health.unlisted,
             })
         }
         Err(error) => json!({ "address": address, "discovered": discovered, "error": error.message }),
@@ -238,6 +239,7 @@ fn print_route(
     if !health.writable {
         output::line(&format!("{} has no writable queue", args.topic))?;
     }
+    super::why::print_unlisted(&health.unlisted)?;
     match (view, args.as_client) {
         (Some(view), Some(client)) => output::line(&format!("view {view} applies to {client}"))?,
         (Some(view), None) => output::line(&format!("view {view} applies to this host"))?,

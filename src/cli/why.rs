@@ -2,7 +2,7 @@
 
 use super::{Failure, http, output, output::Format, target::Target};
 use crate::admin::history::{HistoryView, MarkedHistory};
-use crate::namesrv::health::Mark;
+use crate::namesrv::health::{Mark, Unlisted};
 use crate::security::access::RequestRecord;
 use hyper::{Method, StatusCode};
 use std::time::{Duration, UNIX_EPOCH};
@@ -136,7 +136,9 @@ fn path(subject: &[&str], limit: usize) -> Result<String, Failure> {
     Ok(format!("/api/v1/history?{}", query.append_pair("limit", &limit.to_string()).finish()))
 }
 
-fn print_health(MarkedHistory { history, marked, writable }: &MarkedHistory) -> Result<(), Failure> {
+fn print_health(
+    MarkedHistory { history, marked, writable, unlisted }: &MarkedHistory,
+) -> Result<(), Failure> {
     if *writable == Some(false) {
         output::line(&format!("{} has no writable queue", history.about))?;
     }
@@ -145,6 +147,19 @@ fn print_health(MarkedHistory { history, marked, writable }: &MarkedHistory) -> 
     }
     if marked.len() > MARKED_MAX {
         output::line(&format!("{} more broker names are marked; see --json", marked.len() - MARKED_MAX))?;
+    }
+    print_unlisted(unlisted)
+}
+
+pub(super) fn print_unlisted(unlisted: &[Unlisted]) -> Result<(), Failure> {
+    for finding in unlisted.iter().take(MARKED_MAX) {
+        output::line(&finding.to_string())?;
+    }
+    if unlisted.len() > MARKED_MAX {
+        output::line(&format!("nor do {} more masters; see --json", unlisted.len() - MARKED_MAX))?;
+    }
+    if !unlisted.is_empty() {
+        output::line(Unlisted::ADVICE)?;
     }
     Ok(())
 }

@@ -4,6 +4,7 @@ mod conflicts;
 mod losses;
 mod mark;
 mod topics;
+mod unlisted;
 
 pub(crate) use conflicts::ENDED_AFTER_MS as CONFLICT_ENDED_AFTER_MS;
 pub(crate) use mark::{Mark, MarkInfo};
@@ -11,6 +12,7 @@ pub(crate) use topics::{
     StrandedZone, TopicClass, TopicSample, accepts_writes, is_writable, stranded_zones, unwritable_topics,
     zones_stranded_now,
 };
+pub(crate) use unlisted::Unlisted;
 
 use super::view_clashes;
 use crate::liveness::Liveness;
@@ -20,6 +22,7 @@ use raft::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use storage::RouteInfo;
 use storage::command::Name;
 use storage::directives::Directive;
@@ -43,6 +46,8 @@ pub(crate) struct Observations {
     pub(crate) twins: BTreeMap<BrokerKey, BTreeSet<IpAddr>>,
     /// The controlled groups with a member that fails to copy topics, as this node sees them.
     pub(crate) with_uncopied_topics: BTreeSet<Name>,
+    /// By broker name, the sorted topics that stay routed although its master lacks them, as this node sees them.
+    pub(crate) kept_topics: BTreeMap<Name, Arc<[Name]>>,
     /// The number of brokers that no running node has heard.
     pub(crate) unheard: Option<u64>,
 }

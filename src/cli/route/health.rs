@@ -6,7 +6,7 @@ use crate::admin::fleet::FleetView;
 use crate::admin::history::MarkedName;
 use crate::cli::http::{self, Located};
 use crate::cli::target::Target;
-use crate::namesrv::health::Mark;
+use crate::namesrv::health::{Mark, Unlisted};
 use hyper::Method;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,6 +26,8 @@ pub(super) struct RouteHealth {
     is_complete: bool,
     /// Whether the route has a queue that producers send to.
     pub(super) writable: bool,
+    /// The broker names in the route whose master lacks the topic.
+    pub(super) unlisted: Vec<Unlisted>,
 }
 
 impl RouteHealth {
@@ -47,7 +49,9 @@ impl RouteHealth {
                 && queue["writeQueueNums"].as_i64().is_some_and(|count| count > 0)
                 && with_master.contains(broker_name(queue))
         };
+        let unlisted = fleet.iter().flat_map(|fleet| &fleet.unlisted);
         Self {
+            unlisted: unlisted.filter(|found| with_master.contains(&*found.broker)).cloned().collect(),
             marks: items(route, "queueDatas").map(broker_name).map(marks_of).collect(),
             is_complete: fleet.is_some(),
             writable: items(route, "queueDatas").any(accepts_writes),
@@ -58,6 +62,7 @@ impl RouteHealth {
     pub(super) fn state(&self, broker: &str) -> String {
         match self.marks.get(broker) {
             Some(marks) if !marks.is_empty() => Mark::list(marks),
+            _ if self.unlisted.iter().any(|found| found.broker == broker) => "not listed".to_owned(),
             _ if self.is_complete => "ok".to_owned(),
             _ => "-".to_owned(),
         }

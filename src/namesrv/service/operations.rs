@@ -25,7 +25,8 @@ impl Service {
     /// Adds what only this node's registrations and questions to brokers show.
     pub(crate) fn with_own_findings(&self, seen: Observations) -> Observations {
         let with_uncopied_topics = self.controller.groups_with_uncopied_topics();
-        Observations { twins: self.registrar.twins(), with_uncopied_topics, ..seen }
+        let (twins, kept_topics) = (self.registrar.twins(), self.registrar.kept_topics());
+        Observations { twins, kept_topics, with_uncopied_topics, ..seen }
     }
 
     pub(super) fn operate(

@@ -108,6 +108,11 @@ impl Tally {
         }
     }
 
+    /// Returns whether the master has listed a topic since the tally opened.
+    pub(super) fn has(&self, topic: &Name) -> bool {
+        is_among(&self.names, topic)
+    }
+
     /// Takes one of `permits` for each digest. Returns `None` if there are too few.
     pub(super) fn charged(mut self, permits: &Arc<Semaphore>) -> Option<Self> {
         let digests = u32::try_from(self.names.len() + self.suspects.len()).ok()?;

@@ -2,7 +2,7 @@
 
 use super::api::{Api, Response};
 use crate::binary;
-use crate::client::{Client, registration};
+use crate::client::{Client, creating_topics, registration};
 use crate::process::{Node, Play, free_address, leader, status, stdout_of, until};
 use raft_namesrv::wire::RemotingCommand;
 use serde_json::{Value, json};
@@ -185,6 +185,12 @@ fn marks(api: &mut Api, node: &Node) {
     dying.call_ok(&registration("broker-a", "2", "127.0.0.1:10914", &["orders", "TBW102"]));
     drop(dying);
     until("the slave is lost", || api.get(node, "fleet?broker=broker-a")["groups"][0]["lost"][0]["id"] == 2);
+    let mut emptied = Client::connect(node.address).unwrap();
+    emptied.call_ok(&creating_topics("emptied", 9, &["former"]));
+    until("its topic is unlisted", || {
+        emptied.call(&creating_topics("emptied", 1, &[])).unwrap();
+        api.get(node, "fleet?topic=former")["unlisted"][0]["broker"] == "emptied"
+    });
     let mut copies =
         ["127.0.0.1:10931", "127.0.0.1:10932"].map(|at| (Client::connect(node.address).unwrap(), at));
     until("the copies are in conflict", || {

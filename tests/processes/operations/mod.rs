@@ -11,10 +11,11 @@ mod history;
 mod marks;
 mod permissions;
 mod refresh;
+mod unlisted;
 mod verbs;
 mod views;
 
-use crate::client::{Client, registration, request};
+use crate::client::{Client, registration, request, with_counter};
 use crate::process::{Node, cluster_with, get, run, until};
 use raft_namesrv::wire::RemotingCommand;
 use raft_namesrv::wire::codes::request as code;
@@ -143,11 +144,7 @@ impl Broker {
     fn register(&mut self, topics: &[&str]) {
         self.data_version += 1;
         let command = registration(&self.name, &self.id, &self.address, &[topics, &["TBW102"]].concat());
-        let mut body: Value = serde_json::from_slice(&command.body).unwrap();
-        body["topicConfigSerializeWrapper"]["dataVersion"]["counter"] = self.data_version.into();
-        self.write(
-            &command.with("heartbeatTimeoutMillis", "3600000").with_body(body.to_string().into_bytes()),
-        );
+        self.write(&with_counter(command, self.data_version).with("heartbeatTimeoutMillis", "3600000"));
     }
 
     fn unregister(&mut self) {

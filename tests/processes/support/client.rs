@@ -50,6 +50,21 @@ pub(crate) fn registration_in(
     numbered(command).with("bodyCrc32", "0")
 }
 
+/// Gives a registration another data version.
+pub(crate) fn with_counter(command: RemotingCommand, counter: u32) -> RemotingCommand {
+    let mut body: serde_json::Value = serde_json::from_slice(&command.body).unwrap();
+    body["topicConfigSerializeWrapper"]["dataVersion"]["counter"] = counter.into();
+    command.with_body(body.to_string().into_bytes())
+}
+
+/// Builds the whole registration of a master that creates topics on demand.
+pub(crate) fn creating_topics(name: &str, counter: u32, topics: &[&str]) -> RemotingCommand {
+    let command = registration(name, "0", "10.0.0.1:1", &[topics, &[name, "TBW102"]].concat());
+    let mut body: serde_json::Value = serde_json::from_slice(&command.body).unwrap();
+    body["topicConfigSerializeWrapper"]["topicConfigTable"]["TBW102"]["perm"] = 7.into();
+    with_counter(command.with_body(body.to_string().into_bytes()), counter)
+}
+
 /// Builds a REGISTER_BROKER request for a master, with a compressed body.
 pub(crate) fn compressed_registration(
     name: &str,

@@ -6,6 +6,7 @@
 //! parses the body itself.
 
 use super::digest_cache::DigestCache;
+use super::kept_topics::KeptTopics;
 use crate::peer_messages::DIGEST_CHANNEL;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -49,20 +50,27 @@ struct DigestQueryHandler {
     /// Weak, because the node owns its handlers.
     node: Weak<Node>,
     cache: Arc<DigestCache>,
+    kept_topics: Arc<KeptTopics>,
 }
 
 /// Registers the handler for digest queries.
-pub(super) fn register_handler(node: &Arc<Node>, cache: Arc<DigestCache>) {
-    node.answer_channel(DIGEST_CHANNEL, Arc::new(DigestQueryHandler { node: Arc::downgrade(node), cache }));
+pub(super) fn register_handler(node: &Arc<Node>, cache: Arc<DigestCache>, kept_topics: Arc<KeptTopics>) {
+    let handler = DigestQueryHandler { node: Arc::downgrade(node), cache, kept_topics };
+    node.answer_channel(DIGEST_CHANNEL, Arc::new(handler));
 }
 
 impl PeerMessages for DigestQueryHandler {
     fn handle(&self, _: NodeId, message: Bytes) -> BoxFuture<'_, Bytes> {
         Box::pin(async move {
-            let answer = match (self.node.upgrade(), format::decode("digest question", &message)) {
-                (Some(node), Ok(query)) => hold(&node, &self.cache, query).await,
-                _ => DigestStatus::Unknown,
-            };
+            let answer =
+                match (self.node.upgrade(), format::decode::<DigestQuery>("digest question", &message)) {
+                    // The follower can only report kept topics that it has found itself.
+                    (Some(node), Ok(query)) if self.kept_topics.has_any(&node.table(), &query.broker) => {
+                        DigestStatus::Unknown
+                    }
+                    (Some(node), Ok(query)) => hold(&node, &self.cache, query).await,
+                    _ => DigestStatus::Unknown,
+                };
             format::encode("digest answer", &answer).unwrap_or_default().into()
         })
     }
@@ -118,7 +126,8 @@ mod tests {
 
     #[tokio::test]
     async fn unanswerable_query_gets_unknown() {
-        let handler = DigestQueryHandler { node: Weak::new(), cache: Arc::default() };
+        let handler =
+            DigestQueryHandler { node: Weak::new(), cache: Arc::default(), kept_topics: Arc::default() };
         for message in [&b""[..], b"\x09", b"\x01\x07\x01c\x01a"] {
             let answer = handler.handle(2, Bytes::from_static(message)).await;
             assert_eq!(format::decode::<DigestStatus>("answer", &answer).unwrap(), DigestStatus::Unknown);

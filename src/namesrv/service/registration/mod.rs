@@ -30,6 +30,7 @@ mod decision;
 mod digest_cache;
 mod findings;
 mod implausible_addresses;
+mod kept_topics;
 mod leader_digests;
 mod mismatch;
 mod parsed;
@@ -52,11 +53,13 @@ use crate::util::counter::Counter;
 use conflict_log::ConflictLog;
 use digest_cache::DigestCache;
 use implausible_addresses::ImplausibleAddresses;
+use kept_topics::KeptTopics;
 use raft::Node;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use storage::RouteInfo;
+use storage::command::Name;
 use storage::route_info::BrokerKey;
 use tokio::sync::Semaphore;
 use topic_flapping::TopicFlapping;
@@ -71,6 +74,7 @@ pub(super) struct Registrar {
     budgets: Arc<Budgets>,
     digests: Arc<DigestCache>,
     tallied_names: Arc<Semaphore>,
+    kept_topics: Arc<KeptTopics>,
     pub(super) counters: Arc<RegistrationCounters>,
     controller: Arc<Controller>,
     audit: Arc<AuditLog>,
@@ -92,7 +96,8 @@ impl Registrar {
     ) -> Self {
         let node = Arc::new(node);
         let digests = Arc::new(DigestCache::default());
-        leader_digests::register_handler(&node, Arc::clone(&digests));
+        let kept_topics = Arc::new(KeptTopics::default());
+        leader_digests::register_handler(&node, Arc::clone(&digests), Arc::clone(&kept_topics));
         Self {
             node,
             liveness,
@@ -101,6 +106,7 @@ impl Registrar {
             budgets,
             digests,
             tallied_names: Arc::new(Semaphore::new(TALLIED_NAMES_MAX)),
+            kept_topics,
             counters: Arc::default(),
             controller,
             audit,
@@ -113,6 +119,10 @@ impl Registrar {
 
     pub(super) fn twins(&self) -> BTreeMap<BrokerKey, BTreeSet<IpAddr>> {
         self.twins.current()
+    }
+
+    pub(super) fn kept_topics(&self) -> BTreeMap<Name, Arc<[Name]>> {
+        self.kept_topics.current(&self.table())
     }
 
     fn table(&self) -> Arc<RouteInfo> {

@@ -18,7 +18,7 @@ use raft::RequestError;
 use reconcile::Verdict;
 use std::sync::Arc;
 use storage::Position;
-use storage::command::{MASTER_ID, Name, Registration};
+use storage::command::{DataVersion, MASTER_ID, Name, Registration};
 use tokio::time::Instant;
 
 /// A newly received registration.
@@ -95,6 +95,7 @@ struct Conclusion {
     tally: Option<Tally>,
     /// The routed topics that the master lacks, if this registration has settled that.
     kept: Option<Vec<Name>>,
+    data_version: DataVersion,
     /// A late registration is still accepted if the table already contains all of it.
     is_late: bool,
 }

@@ -43,7 +43,8 @@ impl PendingRegistration {
                 self.received.remember_digest(&self.registrar, version, findings);
             }
             let kept = if findings.lists_all { Some(Vec::new()) } else { kept };
-            self.conclusion = Conclusion { findings, tally, kept, is_late: false };
+            let data_version = parsed.registration().data_version;
+            self.conclusion = Conclusion { findings, tally, kept, data_version, is_late: false };
             self.has_restored_topic |= findings.restores_topic;
             let is_drop_due = !unlisted.is_empty();
             let step = decide(

@@ -11,11 +11,11 @@ use crate::namesrv::service::{Progress, with_revision};
 use crate::remoting::protocol::Reply;
 use crate::remoting::wire::codes::{request, result};
 use crate::security::access::{self, AuditedRequest};
-use storage::Outcome;
 use storage::command::{MASTER_ID, Name};
 use storage::deliberate_bug::Bug;
 use storage::outcome::ConflictKind;
 use storage::route_info::BrokerLiveInfo;
+use storage::{Outcome, RouteInfo};
 
 impl PendingRegistration {
     /// Replies with success. The table contains the registration at `revision`.
@@ -28,13 +28,8 @@ impl PendingRegistration {
         }
         self.registrar.conflicts.accepted(self.received.key());
         let table = self.registrar.table();
-        if let Some(kept) = self.conclusion.kept.as_ref().filter(|_| !self.conclusion.is_late) {
-            self.registrar.controller.note_unlisted(
-                &table,
-                self.received.broker(),
-                &self.received.key().address,
-                kept,
-            );
+        if !self.conclusion.is_late {
+            self.record_kept_topics(&table);
         }
         if let Some(live) = table.live(self.received.key()).filter(|_| !self.conclusion.is_late) {
             self.record_claim(live, revision);
@@ -46,6 +41,16 @@ impl PendingRegistration {
         let reply = charged(broker::registered(&table, self.received.key()), &self.registrar.budgets);
         let reply = with_revision(reply, self.options, Some(revision));
         self.finish(reply)
+    }
+
+    fn record_kept_topics(&self, table: &RouteInfo) {
+        let (key, Conclusion { kept, tally, data_version, .. }) = (self.received.key(), &self.conclusion);
+        if let Some(kept) = kept {
+            self.registrar.controller.note_unlisted(table, self.received.broker(), &key.address, kept);
+            self.registrar.kept_topics.set(table, key, *data_version, kept);
+        } else if let Some(tally) = tally {
+            self.registrar.kept_topics.renew(table, key, *data_version, tally);
+        }
     }
 
     fn record_claim(&mut self, live: &BrokerLiveInfo, revision: u64) {

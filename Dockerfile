@@ -55,4 +55,5 @@ VOLUME /var/lib/raft-namesrv
 EXPOSE 9876 9976 10076
 HEALTHCHECK --interval=5s --timeout=3s --start-period=30s --retries=3 CMD ["raft-namesrv", "probe"]
 ENTRYPOINT ["entrypoint"]
-CMD ["serve", "--data", "/var/lib/raft-namesrv"]
+# The link leads to the volume, but yields to a directory in the settings.
+CMD ["serve", "--data", "/usr/local/share/raft-namesrv-volume"]

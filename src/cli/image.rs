@@ -7,46 +7,72 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use storage::marker::MARKER_FILE;
 
-/// A symlink to the volume, which only the image has.
-const VOLUME_LINK: &str = "/usr/local/share/raft-namesrv-volume";
+/// A symlink to the volume, which only the image has. The image's default command gives it as `--data`, so a node can
+/// tell that command from a user's flag.
+pub(super) const VOLUME_LINK: &str = "/usr/local/share/raft-namesrv-volume";
 /// The working directory in the Compose file. Up to 0.1.1 it was `/`, and overrides rely on either.
 const COMPOSE_DIRECTORY: &str = "/tmp";
 const DEFAULT: &str = "data";
 
-/// Returns the directory to use for the configured one. Outside the image, they are the same.
-pub(super) fn data_directory(configured: &Path) -> PathBuf {
+/// Returns the directory to use for the configured one, and a warning if existing data overrules the usual choice.
+/// Outside the image, that is the configured one.
+pub(super) fn data_directory(configured: &Path, is_default_command: bool) -> (PathBuf, Option<String>) {
     let (Ok(volume), Ok(working)) = (fs::read_link(VOLUME_LINK), std::env::current_dir()) else {
-        return configured.to_owned();
+        return (configured.to_owned(), None);
     };
     let mounts = mount_points(&String::from_utf8_lossy(&fs::read("/proc/self/mounts").unwrap_or_default()));
-    let is_mounted = |path: &Path| {
-        let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
-        mounts.iter().any(|mount| path.starts_with(mount))
+    let resolved = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let container = Container {
+        working: &working,
+        volume: &volume,
+        has_node: &|path| path.join(MARKER_FILE).exists(),
+        is_mounted: &|path| mounts.iter().any(|mount| resolved(path).starts_with(mount)),
     };
-    choose(configured, &working, &volume, |path| path.join(MARKER_FILE).exists(), is_mounted)
+    let (usual, chosen) = container.choose(configured, is_default_command);
+    let warning = (resolved(&usual) != resolved(&chosen)).then(|| {
+        let (usual, chosen) = (usual.display(), chosen.display());
+        format!(
+            "the data directory is {chosen} instead of {usual}, because it already holds a node. To change that, stop \
+             the node and move its files; to keep it, set RAFT_NAMESRV_DATA or dataDirectory to {chosen}"
+        )
+    });
+    (chosen, warning)
 }
 
-/// Existing data comes first, then a place that the user has mounted, and then the volume.
-fn choose(
-    configured: &Path,
-    working: &Path,
-    volume: &Path,
-    has_node: impl Fn(&Path) -> bool,
-    is_mounted: impl Fn(&Path) -> bool,
-) -> PathBuf {
-    let mut places = vec![working.join(configured)];
-    if working == Path::new(COMPOSE_DIRECTORY) {
-        places.push(Path::new("/").join(configured));
+struct Container<'a> {
+    working: &'a Path,
+    volume: &'a Path,
+    has_node: &'a dyn Fn(&Path) -> bool,
+    is_mounted: &'a dyn Fn(&Path) -> bool,
+}
+
+impl Container<'_> {
+    /// Returns the usual directory, and the one to use. They differ only so that a node finds its data again.
+    fn choose(&self, configured: &Path, is_default_command: bool) -> (PathBuf, PathBuf) {
+        let is_default = configured.strip_prefix(".").unwrap_or(configured) == Path::new(DEFAULT);
+        let usual = match (is_default, is_default_command) {
+            (true, true) => self.volume.to_owned(),
+            (true, false) => self.find(configured).unwrap_or_else(|| self.volume.to_owned()),
+            (false, _) => self.find(configured).unwrap_or_else(|| configured.to_owned()),
+        };
+        // Up to 0.1.3, the default command used the volume whatever the settings said.
+        let mut places: Vec<PathBuf> =
+            is_default_command.then(|| self.volume.to_owned()).into_iter().collect();
+        places.push(usual.clone());
+        let found = places.into_iter().find(|place| (self.has_node)(place));
+        (usual.clone(), found.unwrap_or(usual))
     }
-    let found = places.iter().find(|place| has_node(place));
-    // A mount of `/data` is there for the node, while one of `/tmp` may not be.
-    let found = found.or_else(|| places.iter().rfind(|place| is_mounted(place)));
-    let otherwise = if configured.strip_prefix(".").unwrap_or(configured) == Path::new(DEFAULT) {
-        volume
-    } else {
-        configured
-    };
-    found.map_or(otherwise, PathBuf::as_path).to_owned()
+
+    /// Resolves a relative path. Existing data comes first, and then a place that the user has mounted.
+    fn find(&self, configured: &Path) -> Option<PathBuf> {
+        let mut places = vec![self.working.join(configured)];
+        if self.working == Path::new(COMPOSE_DIRECTORY) {
+            places.push(Path::new("/").join(configured));
+        }
+        let found = places.iter().find(|place| (self.has_node)(place));
+        // A mount of `/data` is there for the node, while one of `/tmp` may not be.
+        found.or_else(|| places.iter().rfind(|place| (self.is_mounted)(place))).cloned()
+    }
 }
 
 /// Leaves out the container's own layer, and the scratch space that a read-only container gets.
@@ -64,31 +90,51 @@ fn mount_points(table: &str) -> Vec<PathBuf> {
 mod tests {
     use super::*;
 
+    /// Each case has the configured and the working directory, the mounts, the places with a node, and the choice.
+    fn assert_choices(is_default_command: bool, cases: &[(&str, &str, &str, &str, &str)]) {
+        for (configured, working, mounted, nodes, expected) in cases {
+            let container = Container {
+                working: Path::new(working),
+                volume: Path::new("/volume"),
+                has_node: &|path| nodes.split_whitespace().any(|node| path == Path::new(node)),
+                is_mounted: &|path| mounted.split_whitespace().any(|mount| path.starts_with(mount)),
+            };
+            let (_, chosen) = container.choose(Path::new(configured), is_default_command);
+            assert_eq!(chosen, Path::new(expected), "{configured} in {working}, with {mounted} and {nodes}");
+        }
+    }
+
     #[test]
     fn data_is_found_again_and_the_default_is_never_in_the_layer() {
-        for (configured, working, mounted, nodes, expected) in [
+        let cases = [
             ("data", "/", "", "", "/volume"),
             ("data", "/tmp", "", "", "/volume"),
             ("./data", "/srv", "", "", "/volume"),
             ("data", "/", "/data", "", "/data"),
-            ("data", "/srv", "/srv /data", "/data", "/srv/data"),
+            ("data", "/", "/data", "/data /volume", "/data"),
+            ("data", "/srv", "/srv /data", "/srv/data /data", "/srv/data"),
             ("data", "/tmp", "/data /tmp", "", "/data"),
             ("data", "/tmp", "/data /tmp", "/data", "/data"),
             ("data", "/tmp", "/data /tmp", "/data /tmp/data", "/tmp/data"),
             ("data", "/tmp", "/tmp/data", "", "/tmp/data"),
             ("store/1", "/tmp", "/store", "/store/1", "/store/1"),
-            ("store", "/tmp", "", "", "store"),
-            ("/other", "/tmp", "/data", "/data", "/other"),
-        ] {
-            let chosen = choose(
-                Path::new(configured),
-                Path::new(working),
-                Path::new("/volume"),
-                |path| nodes.split_whitespace().any(|node| path == Path::new(node)),
-                |path| mounted.split_whitespace().any(|mount| path.starts_with(mount)),
-            );
-            assert_eq!(chosen, Path::new(expected), "{configured} in {working}, with {mounted} and {nodes}");
-        }
+            ("store", "/tmp", "", "/volume", "store"),
+            ("/other", "/tmp", "/data", "/data /volume", "/other"),
+        ];
+        assert_choices(false, &cases);
+    }
+
+    #[test]
+    fn default_command_uses_the_named_directory_unless_the_volume_holds_a_node() {
+        let cases = [
+            ("/own", "/", "/own", "", "/own"),
+            ("/own", "/", "/own", "/data", "/own"),
+            ("/own", "/", "/own", "/volume", "/volume"),
+            ("/own", "/", "/own", "/own /volume", "/volume"),
+            ("data", "/", "/data", "", "/volume"),
+            ("data", "/", "/data", "/data /volume", "/volume"),
+        ];
+        assert_choices(true, &cases);
     }
 
     #[test]

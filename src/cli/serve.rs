@@ -1,7 +1,7 @@
 //! `serve`: runs a node.
 
 use super::target::Addresses;
-use super::{Failure, identity, output};
+use super::{Failure, identity, image, output};
 use crate::node::config::{
     Config, Flags, Members, PropertiesFile, check_listen, check_unknown, parse_advertised, parse_listen,
     parse_node_id, parse_serialization, settings_help, take_environment, take_java_options,
@@ -17,11 +17,13 @@ use raft::NodeId;
 use raft::util::{on_thread, spawn};
 use rustix::fs::Mode;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
+
+const DATA_VARIABLE: &str = "RAFT_NAMESRV_DATA";
 
 /// Flags of `serve`. They override the `-c` file.
 #[derive(Debug, clap::Args)]
@@ -43,7 +45,7 @@ pub(crate) struct Args {
     #[arg(long, env = "RAFT_NAMESRV_NODE_ID", value_name = "N", value_parser = unquoted(parse_node_id))]
     node_id: Option<NodeId>,
     /// Data directory for the log, the snapshots and the node's identity [default: ./data]
-    #[arg(long, env = "RAFT_NAMESRV_DATA", value_name = "DIR")]
+    #[arg(long, env = DATA_VARIABLE, value_name = "DIR")]
     data: Option<PathBuf>,
     /// RocketMQ listen address, for brokers and clients; port 0 picks a free port [default: 0.0.0.0:9876]
     #[arg(long, env = "RAFT_NAMESRV_LISTEN", value_name = "HOST:PORT", value_parser = unquoted(check_listen))]
@@ -99,13 +101,20 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     serve(args).await.map_err(|failure| Failure { log_format, ..failure })
 }
 
-async fn serve(args: Args) -> Result<(), Failure> {
+async fn serve(mut args: Args) -> Result<(), Failure> {
     let print = args.print;
     let log_format = args.log_format;
+    let is_default_command = args.data.as_deref() == Some(Path::new(image::VOLUME_LINK));
+    if is_default_command {
+        // That flag is the image's, and has hidden the user's variable.
+        args.data = std::env::var_os(DATA_VARIABLE).filter(|value| !value.is_empty()).map(PathBuf::from);
+    }
     let (mut config, variables) = args.config()?;
     // `dev` and `chaos` know where their nodes' files are.
     if !super::child::is_child() {
-        config.node.data = super::image::data_directory(&config.node.data);
+        let (data, warning) = image::data_directory(&config.node.data, is_default_command);
+        config.node.data = data;
+        config.warnings.extend(warning);
     }
     if print {
         if let Err(why) = config.check_security() {

@@ -15,7 +15,7 @@ keeps_data_in() {
 
 check_image_starts() {
   local volume=/var/lib/raft-namesrv own=$work/own-volume
-  install -d -o 9876 -m 700 "$own" "$own-2"
+  install -d -o 9876 -m 700 "$own" "$own"-{2,3,4,5}
   echo dataDirectory=data >"$work/namesrv.conf"
   check 'without --data, a node uses the volume' keeps_data_in "$volume" -w /tmp raft-namesrv serve
   check '  also as root' keeps_data_in "$volume" --user root raft-namesrv serve
@@ -27,6 +27,11 @@ check_image_starts() {
   check '  and from a pod' keeps_data_in /data -v "$own:/data" --entrypoint mqnamesrv raft-namesrv
   check 'so is a mount at /tmp/data' keeps_data_in /tmp/data -v "$own:/tmp/data" -w /tmp raft-namesrv serve
   check "  and one at the user's working directory" keeps_data_in /srv/data -v "$own-2:/srv" -w /srv raft-namesrv serve
+
+  check 'the default command uses a named directory' keeps_data_in /own -v "$own-3:/own" -e RAFT_NAMESRV_DATA=/own raft-namesrv
+  check '  and else the volume' keeps_data_in "$volume" -v "$own-4:$volume" -v "$own-5:/data" raft-namesrv
+  check '  where its node stays' keeps_data_in "$volume" -v "$own-4:$volume" -v "$own-5:/own" -e RAFT_NAMESRV_DATA=/own raft-namesrv
+  check '  which stays empty' test ! -e "$own-5/marker"
 
   check "Java's word starts a node" keeps_data_in "$volume" raft-namesrv nameserver -n a:1
   check '  and so does a line with a setting for brokers' keeps_data_in "$volume" raft-namesrv sh mqnamesrv autoCreateTopicEnable=true

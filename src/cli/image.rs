@@ -59,6 +59,10 @@ impl Container<'_> {
         let mut places: Vec<PathBuf> =
             is_default_command.then(|| self.volume.to_owned()).into_iter().collect();
         places.push(usual.clone());
+        if is_default {
+            places.push(self.volume.to_owned());
+            places.extend(["/", COMPOSE_DIRECTORY].map(|working| Path::new(working).join(DEFAULT)));
+        }
         let found = places.into_iter().find(|place| (self.has_node)(place));
         (usual.clone(), found.unwrap_or(usual))
     }
@@ -125,6 +129,19 @@ mod tests {
     }
 
     #[test]
+    fn empty_mount_does_not_displace_a_node_in_a_default_place() {
+        let cases = [
+            ("data", "/", "/data", "/volume", "/volume"),
+            ("data", "/tmp", "/tmp", "/volume", "/volume"),
+            ("data", "/srv", "/srv", "/volume", "/volume"),
+            ("data", "/srv", "/srv /data", "/data", "/data"),
+            ("data", "/", "/data /tmp/data", "/tmp/data", "/tmp/data"),
+            ("data", "/opt/raft-namesrv", "/data", "/data", "/data"),
+        ];
+        assert_choices(false, &cases);
+    }
+
+    #[test]
     fn default_command_uses_the_named_directory_unless_the_volume_holds_a_node() {
         let cases = [
             ("/own", "/", "/own", "", "/own"),
@@ -132,6 +149,7 @@ mod tests {
             ("/own", "/", "/own", "/volume", "/volume"),
             ("/own", "/", "/own", "/own /volume", "/volume"),
             ("data", "/", "/data", "", "/volume"),
+            ("data", "/", "/data", "/data", "/data"),
             ("data", "/", "/data", "/data /volume", "/volume"),
         ];
         assert_choices(true, &cases);

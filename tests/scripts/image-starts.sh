@@ -31,6 +31,7 @@ check_image_starts() {
   check 'the default command uses a named directory' keeps_data_in /own -v "$own-3:/own" -e RAFT_NAMESRV_DATA=/own raft-namesrv
   check '  and else the volume' keeps_data_in "$volume" -v "$own-4:$volume" -v "$own-5:/data" raft-namesrv
   check '  where its node stays' keeps_data_in "$volume" -v "$own-4:$volume" -v "$own-5:/own" -e RAFT_NAMESRV_DATA=/own raft-namesrv
+  check '  also beside a new mount' keeps_data_in "$volume" -v "$own-4:$volume" -v "$own-5:/data" raft-namesrv serve
   check '  which stays empty' test ! -e "$own-5/marker"
 
   check "Java's word starts a node" keeps_data_in "$volume" raft-namesrv nameserver -n a:1

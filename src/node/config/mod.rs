@@ -10,6 +10,7 @@ mod environment;
 mod file;
 mod help;
 mod java_keys;
+#[cfg(feature = "cli")]
 mod java_launch;
 mod members;
 mod pod;
@@ -26,6 +27,7 @@ pub(crate) use environment::take_environment;
 pub use file::PropertiesFile;
 pub(crate) use file::read_replicated;
 pub(crate) use help::settings_help;
+#[cfg(feature = "cli")]
 pub(crate) use java_launch::take_java_options;
 pub(crate) use members::parse_member;
 pub use members::{Members, parse_node_id};

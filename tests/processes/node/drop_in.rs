@@ -50,6 +50,23 @@ fn mqnamesrv_symlink_accepts_javas_options() {
 }
 
 #[test]
+fn javas_kv_file_is_reported_once_in_each_home() {
+    let dir = tempfile::tempdir().unwrap();
+    let java = dir.path().join("java");
+    let files = [dir.path(), &java].map(|home| home.join("namesrv/kvConfig.json"));
+    for file in &files {
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(file, "{}").unwrap();
+    }
+    for (home, expected) in [(&*java, [1, 1]), (dir.path(), [1, 0])] {
+        let option = format!("-Duser.home={}", home.display());
+        let (_, warnings) = printed(mqnamesrv(dir.path()).arg("-p").env("JAVA_OPT", option));
+        let counts = files.each_ref().map(|file| warnings.matches(file.to_str().unwrap()).count());
+        assert_eq!(counts, expected, "{warnings}");
+    }
+}
+
+#[test]
 fn extra_words_are_ignored_with_a_warning_as_in_java() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("namesrv.conf"), "listenPort=9911").unwrap();

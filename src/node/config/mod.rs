@@ -229,7 +229,7 @@ impl Config {
         let node = &mut self.node;
         node.node_id = flags.node_id.unwrap_or(node.node_id);
         if let Some(data) = flags.data {
-            self.warnings.extend(value::free_form_warning("--data", &data.to_string_lossy()));
+            self.warnings.extend(value::path_warning("--data", &data.to_string_lossy()));
             node.data = data;
         }
         if let Some(address) = flags.advertise_address {

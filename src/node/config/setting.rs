@@ -215,6 +215,8 @@ pub(super) enum Slot<'a> {
     Text(&'a mut String),
     List(&'a mut Vec<String>),
     Path(&'a mut PathBuf),
+    /// A path that is stored as text, and may be empty.
+    File(&'a mut String),
     /// The IP part of a listen address.
     Ip(&'a mut SocketAddr),
     /// The port of a listen address.
@@ -278,7 +280,8 @@ impl Slot<'_> {
     fn syntax(&self) -> Syntax {
         match self {
             Self::Switch(_) => Syntax::Boolean,
-            Self::Text(_) | Self::List(_) | Self::Path(_) | Self::Secret(_) => Syntax::FreeForm,
+            Self::Text(_) | Self::List(_) | Self::Secret(_) => Syntax::FreeForm,
+            Self::Path(_) | Self::File(_) => Syntax::Path,
             _ => Syntax::Strict,
         }
     }
@@ -297,7 +300,7 @@ impl Slot<'_> {
                 let time = Duration::from_millis(parse(text)?);
                 *value = (!time.is_zero()).then_some(time);
             }
-            Self::Text(value) => text.clone_into(value),
+            Self::Text(value) | Self::File(value) => text.clone_into(value),
             Self::List(value) => *value = text::list(text::undecorated(text)),
             Self::Path(value) => *value = PathBuf::from(text),
             Self::Ip(value) => value.set_ip(parse_host(text).map_err(Some)?),
@@ -337,7 +340,9 @@ impl Slot<'_> {
             Self::Seconds(value) => value.as_secs().to_string(),
             Self::Millis(value) => value.as_millis().to_string(),
             Self::OptionalMillis(value) => value.unwrap_or_default().as_millis().to_string(),
-            Self::Text(value) | Self::Digits(value) | Self::Advertised(value) => value.clone(),
+            Self::Text(value) | Self::File(value) | Self::Digits(value) | Self::Advertised(value) => {
+                value.clone()
+            }
             Self::List(items) => items.join(","),
             Self::Path(value) => value.display().to_string(),
             Self::Ip(value) => value.ip().to_string(),

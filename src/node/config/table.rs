@@ -43,9 +43,9 @@ const GENERAL: &[Setting] = &[
     Setting::text(
         Group::Node,
         LOG_FILE_KEY,
-        |c| Slot::Text(c.node.added_text_mut(LOG_FILE_KEY)),
+        |c| Slot::File(c.node.added_text_mut(LOG_FILE_KEY)),
         "a file",
-        "`serve` copies its output there, and rotates it by size; empty: no file. As mqnamesrv, the default is ~/logs/rocketmqlogs/namesrv.log",
+        "`serve` copies its output there, and rotates it by size; empty: no file. As mqnamesrv, the default is logs/rocketmqlogs/namesrv.log in the home directory",
     ),
     Setting::text(
         Group::Node,

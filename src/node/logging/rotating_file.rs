@@ -11,6 +11,8 @@ use std::path::{Path, PathBuf};
 
 /// How many rotated files are kept, as `NAME.1` and up.
 const OLDER_FILES: u32 = 4;
+/// Linux follows no more than this.
+const SYMLINKS_MAX: usize = 40;
 
 pub(super) struct RotatingFile {
     pub(super) path: PathBuf,
@@ -29,6 +31,7 @@ impl RotatingFile {
             && found.len() >= self.bytes_max
             // stderr would go on writing to the rotated file.
             && self.streams_to(&found).all(|(stream, _)| *stream != Stream::Stderr)
+            && !names_a_stream(&self.path)
         {
             self.rotate()?;
         }
@@ -88,6 +91,18 @@ impl RotatingFile {
     }
 }
 
+/// Returns whether a path such as `/dev/stdout` leads through a file descriptor. The file behind it belongs to whoever
+/// redirected the stream.
+fn names_a_stream(path: &Path) -> bool {
+    let hops = std::iter::successors(Some(path.to_owned()), |link| {
+        Some(link.parent()?.join(fs::read_link(link).ok()?))
+    });
+    let mut directories = hops.take(SYMLINKS_MAX).filter_map(|hop| hop.parent()?.canonicalize().ok());
+    directories.any(|directory| {
+        directory == Path::new("/dev/fd") || (directory.starts_with("/proc") && directory.ends_with("fd"))
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -140,6 +155,21 @@ mod tests {
         let file = file(dir.path().join("link"));
         ('a'..='c').for_each(|letter| write(&file, letter));
         assert_eq!(contents(dir.path()), ["link=c", "n.1=ab", "n=c"]);
+    }
+
+    #[test]
+    fn file_behind_a_stream_is_not_rotated() {
+        use std::os::fd::AsRawFd;
+        for is_linked in [false, true] {
+            let (dir, links) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+            let stream = File::create(dir.path().join("n")).unwrap();
+            let (name, link) = (format!("/dev/fd/{}", stream.as_raw_fd()), links.path().join("stdout"));
+            std::os::unix::fs::symlink(&name, &link).unwrap();
+            let mut file = file(if is_linked { link } else { name.into() });
+            file.streams.push((Stream::Stdout, stream));
+            ('a'..='d').for_each(|letter| write(&file, letter));
+            assert_eq!(contents(dir.path()), ["n=abcd"]);
+        }
     }
 
     #[test]

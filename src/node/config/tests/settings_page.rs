@@ -29,6 +29,8 @@ There are three kinds of settings:
 Every setting has an environment variable: `RAFT_NAMESRV_` and the key in upper snake case, with `_` for a dot. For example,
 `stateBytesMax` has `RAFT_NAMESRV_STATE_BYTES_MAX`. It acts like a line of the file and overrides that line. Empty variables are
 ignored, and misspelled ones cause a warning at startup. Where a table lists a flag's own variable, that one overrides both.
+
+Paths are taken as written. A leading `~` or a variable such as `${user.home}` is not expanded, and causes a warning.
 ";
 
 /// Formats a table row, escaping `|` so that it does not end a cell.

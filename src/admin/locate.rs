@@ -15,6 +15,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// A node whose HTTP port has been found.
+#[derive(Clone)]
 pub(crate) struct Located {
     /// The HTTP address, as `host:port`.
     pub(crate) http: String,
@@ -85,6 +86,13 @@ impl<'a> Locator<'a> {
         let (started, http) = (Instant::now(), self.default_http());
         let found = Located { status: self.get(&http, "/api/v1/status", timeout).await.ok()?, http };
         self.may_be(&found, timeout.saturating_sub(started.elapsed())).await.then_some(found)
+    }
+
+    /// Returns the node that was found earlier, if it still answers there.
+    pub(crate) async fn again(&self, earlier: &Located, timeout: Duration) -> Option<Located> {
+        let status: StatusView = self.get(&earlier.http, "/api/v1/status", timeout).await.ok()?;
+        (status.directory_id == earlier.status.directory_id)
+            .then(|| Located { http: earlier.http.clone(), status })
     }
 
     /// Returns whether the node at the assumed HTTP port can be the one with this RocketMQ port.

@@ -37,6 +37,9 @@ pub enum Error {
     #[error("{0}")]
     #[non_exhaustive]
     TimedOut(String),
+    /// The node is no longer a member, and never will be again. For a client, that holds for all of its nodes.
+    #[error("the node was removed from the cluster; use another member")]
+    Removed,
 }
 
 impl From<RunError> for Error {

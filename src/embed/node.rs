@@ -3,6 +3,7 @@
 use super::access::Access;
 use super::threads::{Resources, Threads};
 use super::{Error, Route, Watch};
+use crate::node::RunningNode;
 use crate::node::status::{Readiness, StatusView};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request, result};
@@ -102,9 +103,12 @@ impl Node {
     /// for all its members.
     ///
     /// # Errors
-    /// The node has stopped.
+    /// [`Error::Removed`], or the node has stopped.
     pub async fn ready(&self) -> Result<(), Error> {
         while !self.is_ready() {
+            if self.access.read(is_removed) == Some(true) {
+                return Err(Error::Removed);
+            }
             tokio::select! {
                 biased;
                 error = self.access.error() => return Err(error),
@@ -159,7 +163,7 @@ impl Node {
     }
 
     /// Waits until the node stops on its own, and returns why. A program should then drop it and start it
-    /// again.
+    /// again. A node that was removed from the cluster keeps running; [`Node::status`] then has the role `removed`.
     pub async fn failed(&self) -> Error {
         self.access.error().await
     }
@@ -173,6 +177,10 @@ impl Node {
         self.threads.stop();
         self.access.ended().await
     }
+}
+
+pub(super) fn is_removed(running: &RunningNode) -> bool {
+    running.node.state().borrow().phase == raft::Phase::Removed
 }
 
 impl fmt::Debug for Node {

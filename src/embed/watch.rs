@@ -2,6 +2,7 @@
 //! behind.
 
 use super::access::Access;
+use super::node::is_removed;
 use super::{Changes, Error};
 use crate::admin::watch::{Feed, catch_up, check_current};
 use crate::node::RunningNode;
@@ -62,7 +63,7 @@ impl Watch {
     /// Waits for the next revision that changed something. This method is cancel safe.
     ///
     /// # Errors
-    /// [`Error::Compacted`], or the node has stopped.
+    /// [`Error::Compacted`], [`Error::Removed`], or the node has stopped.
     pub async fn recv(&mut self) -> Result<Changes, Error> {
         self.changes.next().await.unwrap_or(Err(Error::Stopped))
     }
@@ -83,6 +84,9 @@ impl Reader {
             }
             if self.requires_leader.load(Relaxed) {
                 check_current(node).await.map_err(Error::Unavailable)?;
+            }
+            if is_removed(&running) {
+                return Err(Error::Removed);
             }
             if let Ok(Err(_)) = timeout(CHECK_INTERVAL, applied.changed()).await {
                 return Err(Error::Stopped);

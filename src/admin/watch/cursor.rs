@@ -32,8 +32,14 @@ impl Cursor {
         Self { feed: Feed { revision }, topic, is_typed: false, route_versions: None, route_digest: None }
     }
 
-    /// Fails with a message for the client if the next records have been compacted.
+    /// Fails with a message for the client if the next records have been compacted, or are those of a restored cluster.
     pub(super) fn check(&self, table: &RouteInfo) -> Result<(), String> {
+        if self.feed.is_from_another_history(table) {
+            return Err(format!(
+                "the cluster was restored after revision {}; {START_OVER}",
+                self.feed.revision
+            ));
+        }
         let oldest = table.history_complete_after();
         if !self.feed.is_compacted(table) {
             return Ok(());

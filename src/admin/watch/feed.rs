@@ -33,7 +33,7 @@ impl Feed {
     }
 
     /// Yields each later revision that has records, and advances past it. At the end, it advances to the
-    /// table's revision.
+    /// table's revision. It stops before the gap of a restore, which [`Feed::is_from_another_history`] then reports.
     pub(crate) fn read<'t>(
         &mut self,
         table: &'t RouteInfo,
@@ -41,7 +41,11 @@ impl Feed {
         let mut rest = table.audit_after(self.revision).peekable();
         std::iter::from_fn(move || {
             let next = rest.peek().map(|record| record.at.index);
-            self.revision = next.unwrap_or(self.revision.max(revision_of(table)));
+            let reached = next.unwrap_or(self.revision.max(revision_of(table)));
+            if reached - self.revision > RESTORE_GAP_MIN {
+                return None;
+            }
+            self.revision = reached;
             let revision = next?;
             Some((
                 revision,

@@ -8,6 +8,7 @@ mod operations;
 mod simulated_broker;
 mod typed_client;
 mod watch;
+mod watch_endings;
 
 use crate::client::{Broker, Client, request};
 use crate::nodes::{PATIENCE, until};

@@ -70,6 +70,9 @@ impl Node {
 
     /// Replaces the lost member `old` with a new node, which must be running as for [`Node::add_member`]. The old one is
     /// removed only after the new one has become a voter.
+    ///
+    /// If `id` was a voter before, this only removes `old`. That is [refused](Error::Refused) with an odd number of
+    /// voters, because the cluster would then survive fewer failures.
     pub async fn replace_member(&self, old: u64, id: u64, peer_address: impl Display) -> Result<(), Error> {
         let new = member(id, peer_address)?;
         self.change_members(MemberChange::Replace { old, new }).await

@@ -3,6 +3,7 @@
 use crate::common::{Cluster, eventually, in_secs, put};
 use raft::{Directory, Member, MemberChange, Node, NodeId, Phase, ProposeError};
 use std::time::Duration;
+use storage::command::{Change, Command, Origin, RetireNode};
 use storage::disk::SpaceLevel;
 use storage::log::{Entry, Log, Payload};
 use storage::{ClusterVersion, LogId, format};
@@ -260,6 +261,41 @@ async fn current_cluster(count: usize) -> Cluster {
     let is_raised = |id| cluster.node(id).table().cluster_version() == ClusterVersion::KNOWN;
     eventually("the version is raised", || cluster.running().into_iter().all(is_raised)).await;
     cluster
+}
+
+#[tokio::test(start_paused = true)]
+async fn voter_replaces_another_only_if_the_cluster_then_survives_as_many_failures() {
+    for (size, is_allowed) in [(2, true), (3, false), (4, true), (5, false)] {
+        let cluster = current_cluster(size).await;
+        let leader = cluster.leader().await;
+        let new = Member { id: leader, address: cluster.address(leader) };
+        let replace = MemberChange::Replace { old: cluster.follower_of(leader), new };
+        let outcome = cluster.node(leader).change_members(replace, in_secs(20)).await;
+        assert_eq!(outcome.is_ok(), is_allowed, "{size} voters: {outcome:?}");
+        assert_eq!(cluster.node(leader).table().retired_nodes().count(), usize::from(is_allowed));
+        assert!(outcome.err().is_none_or(|refusal| refusal.to_string().contains("is already a voter")));
+        cluster.stop().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn replacement_that_was_interrupted_after_the_promotion_resumes() {
+    let mut cluster = current_cluster(2).await;
+    let (leader, id) = (cluster.leader().await, cluster.add_non_member());
+    let (old, new) = (cluster.follower_of(leader), Member { id, address: cluster.start(id).await });
+    let change = async |change| cluster.node(leader).change_members(change, in_secs(20)).await;
+    change(MemberChange::AddLearner(new.clone())).await.unwrap();
+    while change(MemberChange::Promote(id)).await.is_err() {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    let retire = Change::RetireNode(RetireNode { node: old, successor: Some(id) });
+    cluster
+        .node(leader)
+        .propose(Command { origin: Origin::default(), change: retire }, in_secs(20))
+        .await
+        .unwrap();
+    change(MemberChange::Replace { old, new }).await.unwrap();
+    cluster.stop().await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -59,6 +59,12 @@ impl MemberChanges {
                 _ => ProposalOutcome::refused(format!("node {old} is not a member")),
             };
         }
+        if self.would_weaken(old, id) {
+            return ProposalOutcome::refused(format!(
+                "node {id} is already a voter, so the cluster would shrink: start the new node with an id that was \
+                 never used, or remove node {old} if you want fewer voters"
+            ));
+        }
         if old == self.local.id() {
             let reason =
                 format!("node {old} is the leader: transfer leadership first (`raft-namesrv transfer`)");
@@ -76,6 +82,17 @@ impl MemberChanges {
         ProposalOutcome::Unknown(format!(
             "node {id} has joined, but has not replaced node {old} yet ({why}): repeat the command, or remove node {id}"
         ))
+    }
+
+    /// Returns whether `id` was a voter before the replacement began, and the cluster would survive fewer failures
+    /// without `old`. With an even number of voters it would not, as after `members add` and `members promote`.
+    fn would_weaken(&self, old: NodeId, id: NodeId) -> bool {
+        let members = self.local.members.load();
+        let voters = &members.committed.voters;
+        let retirement = Change::RetireNode(RetireNode { node: old, successor: Some(id) });
+        // A replacement retires `old` before it promotes `id`, if the cluster version can record that.
+        let may_resume = self.is_retired(old) || self.applied.table().check_version(&retirement).is_err();
+        voters.contains(&id) && voters.contains(&old) && voters.len() % 2 == 1 && !may_resume
     }
 
     /// Makes the member `id` a voter in place of `old`.

@@ -13,6 +13,7 @@ use raft::Member;
 use raft::util::on_thread;
 use std::fmt::{self, Display};
 use std::path::{Path, PathBuf};
+use storage::marker::MARKER_FILE;
 use storage::settings::{SettingKind, Settings};
 use tokio::runtime::Handle;
 
@@ -128,10 +129,12 @@ impl NodeBuilder {
     }
 
     /// Writes a new cluster with the contents of a backup into the data directory, which must be empty or missing.
-    /// This node is its only member, whatever [`NodeBuilder::members`] says. Start it, and [add](Node::add_member)
+    /// This node is its only member. [`NodeBuilder::members`] only gives its address, which is otherwise the one that it
+    /// listens on. Start it, and [add](Node::add_member)
     /// the others under ids that the old cluster never used. Do not restore them too: each would be a cluster of its own.
     ///
-    /// The backup may come from [`Node::backup`] or from the command `backup`. Stop the old cluster first.
+    /// The backup may come from [`Node::backup`] or from the command `backup`. Stop the old cluster first. Call
+    /// this only for the first start: a later one would be refused.
     ///
     /// # Errors
     /// [`Error::Invalid`]: the settings or the backup are invalid, or the directory is not empty.
@@ -142,6 +145,14 @@ impl NodeBuilder {
         let listed = config.node.members.iter().find(|member| member.id == id).cloned();
         let member = listed.unwrap_or_else(|| Member { id, address: config.peer_listen.to_string() });
         let restored = on_thread(move || {
+            // The advice for a directory that is not empty would lead a restarted program back to the old backup.
+            if config.node.data.join(MARKER_FILE).exists() {
+                return Err(Error::Invalid(format!(
+                    "data directory {} is not empty: it holds a node, so nothing was restored; to start that node, \
+                     remove the call to `restore`",
+                    config.node.data.display()
+                )));
+            }
             let read = backup_file::read(&file);
             let (_, table) =
                 read.map_err(|error| Error::Invalid(format!("cannot use {}: {error}", file.display())))?;

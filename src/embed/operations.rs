@@ -79,9 +79,7 @@ impl Node {
     }
 
     /// Removes a member, whose id can then never be used again. To remove the leader, transfer leadership first.
-    ///
-    /// # Errors
-    /// A repeated call is [refused](Error::Refused) if the member is already gone.
+    /// A repeated call succeeds.
     pub async fn remove_member(&self, id: u64) -> Result<(), Error> {
         self.change_members(MemberChange::Remove(id)).await
     }

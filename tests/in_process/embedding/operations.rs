@@ -61,7 +61,9 @@ async fn unsafe_changes_are_refused_at_any_node() {
     let is_missed = async || leading.status().await.members.iter().any(|member| !member.reachable);
     until("the leader misses the node", is_missed).await;
     assert!(matches!(node.remove_member(asked).await, Err(Error::Refused(_))), "no majority would run");
-    node.remove_member(other).await.unwrap();
+    for _repeated in 0..2 {
+        node.remove_member(other).await.unwrap();
+    }
     assert!(!voters(&node).await.contains(&other));
 
     cluster.kill(leader).unwrap();
@@ -107,7 +109,8 @@ async fn bad_files_and_directories_change_nothing() {
     }
     let revision = node.backup(&file).await.unwrap();
     assert!(is_private(&file));
-    assert!(matches!(on_free_ports(&old).restore(&file).await, Err(Error::Invalid(_))));
+    let again = on_free_ports(&old).restore(&file).await;
+    assert!(matches!(&again, Err(Error::Invalid(why)) if why.contains("remove the call")), "{again:?}");
 
     let (whole, cut) = (fs::read(&file).unwrap(), dir.path().join("cut"));
     fs::write(&cut, &whole[..whole.len() - 1]).unwrap();

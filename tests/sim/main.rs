@@ -168,6 +168,7 @@ fn report(done: &[Outcome]) {
         sum(|outcome| outcome.due_notices),
         sum(|outcome| outcome.routes),
     );
+    println!("digest of all traces: {:016x}", done.iter().fold(0, |digest, outcome| digest ^ outcome.trace));
     // A simulation in which nothing happens proves nothing.
     assert!(done.iter().all(|outcome| outcome.removals >= 1 && outcome.writes >= 3), "{done:?}");
     assert!(done.iter().all(|outcome| outcome.routes >= 3), "{done:?}");

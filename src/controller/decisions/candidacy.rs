@@ -1,86 +1,13 @@
-//! Whether a running replica may win. In a failover most objections only lower its rank, because a member of the
-//! set is better than no master. In a switchover the group has a master, so any objection refuses.
+//! Whether a running replica may win, and how the replicas rank.
 
+use super::objection::{Effect, WinnerObjection};
 use super::observed::Observed;
-use super::restarts::{self, Doubt, WAIT_TIMEOUTS};
-use super::shortfall::{self, Shortfall};
+use super::restarts::{self, Doubt};
+use super::shortfall;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::time::Duration;
 use storage::controller::Candidate;
 use storage::directives::Directive;
-
-/// The brokers' default `slaveTimeout`.
-pub(in crate::controller) const SENDS_WAIT: Duration = Duration::from_secs(3);
-
-/// Why a replica should not win.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::controller) enum Objection {
-    /// It is absent from the routes, while another replica is there. A stopping broker unregisters first.
-    Unregistered,
-    /// Its heartbeats have been missing for this long.
-    Unheard(Duration),
-    /// Its log ends this many bytes before the [`Target`].
-    Behind(i64),
-    /// See [`Observed::plain_master`].
-    NotPlainMaster,
-    /// Its log ends before its own confirmed offset.
-    LostLog,
-    Restarted(Doubt),
-    Short(Shortfall),
-    /// See [`Directive::Exclude`].
-    Excluded,
-    /// See [`Directive::Stop`].
-    Stopping,
-    /// See [`super::readmissions`].
-    Readmitted,
-}
-
-impl Objection {
-    pub(in crate::controller) fn explain(self, broker: &str, id: i64) -> String {
-        let why = match self {
-            Self::Unregistered => {
-                "is not in the routes, so it is starting or stopping; try again once it has registered"
-                    .to_owned()
-            }
-            Self::Unheard(idle) => {
-                format!("has sent no heartbeat for {} ms; check that it is running", idle.as_millis())
-            }
-            Self::NotPlainMaster => {
-                "may lack messages of the plain master; restart that broker in controller mode".to_owned()
-            }
-            Self::Restarted(Doubt::Missing(other)) => format!(
-                "has restarted, and waits up to {WAIT_TIMEOUTS} heartbeat timeouts for replica {other}; start that one, \
-                 or if it is gone for good, remove it with \
-                 `mqadmin cleanBrokerMetadata -a NODE_ADDRESS -c CLUSTER -bn {broker} -b {other}`"
-            ),
-            Self::Restarted(Doubt::LongerLog(other)) => {
-                format!("has restarted with a shorter log than replica {other}; elect that one")
-            }
-            Self::Short(Shortfall::Certain) => {
-                "lacks messages that the master has confirmed; start another replica, or that master unless its disk \
-                 or power has failed".to_owned()
-            }
-            Self::Short(_) => {
-                "has not shown yet that it has all messages that the master has confirmed; wait for its heartbeats".to_owned()
-            }
-            Self::Excluded => "is excluded from elections; `controller exclude --undo` ends that".to_owned(),
-            Self::Stopping => {
-                "is about to stop; restart it, or run `controller prepare-stop --undo`".to_owned()
-            }
-            Self::Readmitted => format!(
-                "has just stepped down as the master, and may win {} s after its return to the SyncStateSet; wait for that",
-                SENDS_WAIT.as_secs()
-            ),
-            Self::LostLog => "has lost its commit log; start or elect another replica".to_owned(),
-            Self::Behind(bytes) => format!(
-                "is {bytes} bytes behind the master; try again once it has caught up, or give up those messages \
-                 with `raft-namesrv controller elect --force`"
-            ),
-        };
-        format!("replica {id} of {broker} {why}")
-    }
-}
 
 /// The end of the master's log at the time of a request. Under load, a slave never reaches the current end.
 #[derive(Debug, Clone, Copy)]
@@ -99,21 +26,35 @@ impl Target {
     }
 }
 
-/// Returns an objection that only `--force` overrides, even if the group has no master.
-pub(in crate::controller) fn veto(seen: &Observed<'_>, id: i64) -> Result<(), Objection> {
-    if seen.is_excluded(id) {
-        return Err(Objection::Excluded);
-    }
-    if seen.plain_master().is_some_and(|plain| seen.group.address(id) != Some(plain)) {
-        return Err(Objection::NotPlainMaster);
-    }
-    if seen.has_lost_log(id) {
-        return Err(Objection::LostLog);
-    }
-    restarts::hold(seen, id).map_or(Ok(()), |doubt| Err(Objection::Restarted(doubt)))?;
-    shortfall::veto(seen, id).map_or(Ok(()), |certainty| Err(Objection::Short(certainty)))?;
-    // Last, because it passes by itself. A restart has ended the sends.
-    if seen.readmitted.contains(&id) && !seen.has_restarted(id) { Err(Objection::Readmitted) } else { Ok(()) }
+/// Returns all objections to a replica, in the order in which they are reported. `behind` is its lag in bytes.
+fn objections(
+    seen: &Observed<'_>,
+    id: i64,
+    behind: Option<i64>,
+) -> impl Iterator<Item = WinnerObjection> + use<> {
+    let is_registered = |id: &i64| seen.registration(*id).is_some();
+    // If none is, the brokers may use other nameservers.
+    let is_unregistered = !is_registered(&id) && seen.group.replicas.keys().any(is_registered);
+    let is_other_plain = seen.plain_master().is_some_and(|plain| seen.group.address(id) != Some(plain));
+    let all = [
+        seen.is_excluded(id).then_some(WinnerObjection::Excluded),
+        is_other_plain.then_some(WinnerObjection::NotPlainMaster),
+        seen.has_lost_log(id).then_some(WinnerObjection::LostLog),
+        restarts::hold(seen, id).map(WinnerObjection::Restarted),
+        shortfall::veto(seen, id).map(WinnerObjection::Short),
+        // The last veto, because it passes by itself. A restart has ended the sends.
+        (seen.readmitted.contains(&id) && !seen.has_restarted(id)).then_some(WinnerObjection::Readmitted),
+        is_unregistered.then_some(WinnerObjection::Unregistered),
+        (!seen.is_responsive(id)).then(|| WinnerObjection::Unheard(seen.silence(id))),
+        seen.is_directed(Directive::Stop(id)).then_some(WinnerObjection::Stopping),
+        behind.filter(|bytes| *bytes > 0).map(WinnerObjection::Behind),
+    ];
+    all.into_iter().flatten()
+}
+
+/// Returns the first objection that [vetoes](Effect::Vetoes).
+pub(in crate::controller) fn veto(seen: &Observed<'_>, id: i64) -> Result<(), WinnerObjection> {
+    objections(seen, id, None).find(|why| why.effect() != Effect::Ranks).map_or(Ok(()), Err)
 }
 
 pub(super) fn has_lost_messages(seen: &Observed<'_>, id: i64) -> bool {
@@ -142,27 +83,14 @@ pub(in crate::controller) fn false_newcomers(
         .collect()
 }
 
-/// Returns the first objection to a candidate. Without a `target`, its offset is not checked.
+/// Returns the first objection that only [ranks](Effect::Ranks). Without a `target`, its offset is not checked.
 pub(in crate::controller) fn may_win(
     seen: &Observed<'_>,
     candidate: &Candidate,
     target: Option<Target>,
-) -> Result<(), Objection> {
-    let is_registered = |id: &i64| seen.registration(*id).is_some();
-    // If none is, the brokers may use other nameservers.
-    if !is_registered(&candidate.id) && seen.group.replicas.keys().any(is_registered) {
-        return Err(Objection::Unregistered);
-    }
-    if !seen.is_responsive(candidate.id) {
-        return Err(Objection::Unheard(seen.silence(candidate.id)));
-    }
-    if seen.is_directed(Directive::Stop(candidate.id)) {
-        return Err(Objection::Stopping);
-    }
-    match target.map(|target| target.offset.saturating_sub(candidate.max_offset)) {
-        Some(bytes @ 1..) => Err(Objection::Behind(bytes)),
-        _ => Ok(()),
-    }
+) -> Result<(), WinnerObjection> {
+    let behind = target.map(|target| target.offset.saturating_sub(candidate.max_offset));
+    objections(seen, candidate.id, behind).find(|why| why.effect() == Effect::Ranks).map_or(Ok(()), Err)
 }
 
 /// Returns the running replicas, best first. Outside the set, a longer log may have more acknowledged messages,

@@ -4,6 +4,7 @@
 //! - `claims`, `readmissions`, `hidden_topics`: what this node has seen of changes of role.
 //! - `uncopied_topics`: which slaves fail to copy their master's topics.
 //! - `replacement`, `departure`, `candidacy`, `restarts`, `shortfall`: whether a master may be replaced, and whether a replica may win.
+//! - `objection`: what each objection to a winner does.
 //! - `loss_policy`: whether a group waits for messages that its members lack.
 //! - `winner`, `election`, `fence`, `recovery`: who wins, and what that does to a group.
 //! - `rules`, `replies`: the answers to brokers' requests.
@@ -18,6 +19,7 @@ pub(super) mod hidden_topics;
 pub(super) mod loss_policy;
 pub(super) mod newcomers;
 pub(super) mod notifier;
+pub(super) mod objection;
 pub(super) mod observed;
 pub(super) mod readmissions;
 pub(super) mod recovery;

@@ -4,8 +4,8 @@
 //! Only its return to the set proves that it has stepped down. Every node notes when it first sees that, which is never
 //! too early. So the wait needs neither the history nor a wall clock, and a new leader does not begin it again.
 
-use super::candidacy::SENDS_WAIT;
 use super::election::next_epoch;
+use super::objection::SENDS_WAIT;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::Position;
 use storage::command::Name;

@@ -27,7 +27,7 @@ pub(in crate::controller) struct Memory {
 
 /// Why a master stays.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::controller) enum Objection {
+pub(in crate::controller) enum ReplacementObjection {
     /// A node hears it, or it has not had time to reach one.
     Alive,
     /// A node that is missing now, or has restarted, may have heard it.
@@ -46,10 +46,10 @@ pub(in crate::controller) enum Objection {
 pub(in crate::controller) fn may_replace(
     seen: &Observed<'_>,
     memory: Option<Memory>,
-) -> Result<ElectionReason, Objection> {
+) -> Result<ElectionReason, ReplacementObjection> {
     match seen.group.master.zip(seen.master_presence()) {
         None => Ok(ElectionReason::NoMaster),
-        Some((_, Presence::Alive)) => Err(Objection::Alive),
+        Some((_, Presence::Alive)) => Err(ReplacementObjection::Alive),
         Some((master, Presence::Disconnected)) => {
             check_disconnect(seen, master, memory).map(|()| ElectionReason::Disconnected)
         }
@@ -59,12 +59,16 @@ pub(in crate::controller) fn may_replace(
     }
 }
 
-fn check_disconnect(seen: &Observed<'_>, master: i64, memory: Option<Memory>) -> Result<(), Objection> {
+fn check_disconnect(
+    seen: &Observed<'_>,
+    master: i64,
+    memory: Option<Memory>,
+) -> Result<(), ReplacementObjection> {
     if seen.is_partial {
         // The missing node may have heard the master well after it closed its other connections.
-        let unheard_for = memory.ok_or(Objection::LeftToLeader)?.unheard_for;
+        let unheard_for = memory.ok_or(ReplacementObjection::LeftToLeader)?.unheard_for;
         if unheard_for + seen.timeout(master) / 4 < seen.silence(master) {
-            return Err(Objection::MayHaveBeenHeard);
+            return Err(ReplacementObjection::MayHaveBeenHeard);
         }
     }
     // A node of an earlier release does not restart `steady` at the close. Its `idle` is the next best bound.
@@ -81,20 +85,20 @@ pub(super) fn check_silence(
     master: i64,
     memory: Option<Memory>,
     timeout: Duration,
-) -> Result<(), Objection> {
+) -> Result<(), ReplacementObjection> {
     let Some(Memory { unheard_for, leading_for, since_mass_silence }) = memory else {
-        return check_witness(seen, master, timeout, |_| true).and(Err(Objection::LeftToLeader));
+        return check_witness(seen, master, timeout, |_| true).and(Err(ReplacementObjection::LeftToLeader));
     };
     // Before this term, the missing node may have been the only one to hear the master.
     let silent_for = if seen.is_partial { unheard_for.min(leading_for) } else { unheard_for };
     if silent_for < timeout {
-        return Err(Objection::MayHaveBeenHeard);
+        return Err(ReplacementObjection::MayHaveBeenHeard);
     }
     check_witness(seen, master, timeout, |_| true)?;
     // Masters also return one after another, so the last ones get another timeout.
     if since_mass_silence.is_some_and(|since| since < timeout) && silent_for < timeout * MASS_SILENCE_TIMEOUTS
     {
-        return Err(Objection::MassSilence);
+        return Err(ReplacementObjection::MassSilence);
     }
     Ok(())
 }
@@ -105,10 +109,10 @@ fn check_witness(
     master: i64,
     duration: Duration,
     is_recent: impl Fn(&Sighting) -> bool,
-) -> Result<(), Objection> {
+) -> Result<(), ReplacementObjection> {
     let others = seen.group.replicas.keys().filter(|id| **id != master);
     let mut witnesses = others.flat_map(|id| seen.runs_of(*id, duration)).peekable();
-    witnesses.peek().ok_or(Objection::NoWitness)?;
+    witnesses.peek().ok_or(ReplacementObjection::NoWitness)?;
     let timeout = seen.timeout(master);
     let is_on_time = |witness: &Sighting| {
         witness.since_late.is_none_or(|since| since >= RECONNECTS_WITHIN.min(timeout))
@@ -117,6 +121,6 @@ fn check_witness(
     if witnesses.any(|witness| is_on_time(witness) && is_recent(witness)) {
         Ok(())
     } else {
-        Err(Objection::MayReturn)
+        Err(ReplacementObjection::MayReturn)
     }
 }

@@ -3,7 +3,7 @@
 
 use super::election::{self, Update};
 use super::observed::{Observed, Presence};
-use super::replacement::{Memory, Objection, may_replace};
+use super::replacement::{Memory, ReplacementObjection, may_replace};
 use super::{departure, fence, recovery, restarts};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -124,14 +124,19 @@ impl Watchdog {
             since_mass_silence: self.mass_silence_at.map(since),
         };
         let verdict = may_replace(seen, Some(memory));
-        if !matches!(verdict, Err(Objection::Alive | Objection::MayHaveBeenHeard | Objection::MayReturn)) {
+        if !matches!(
+            verdict,
+            Err(ReplacementObjection::Alive
+                | ReplacementObjection::MayHaveBeenHeard
+                | ReplacementObjection::MayReturn)
+        ) {
             self.dead_masters.push(seen.broker.clone());
         }
-        if matches!(verdict, Err(Objection::Alive | Objection::MayReturn)) {
+        if matches!(verdict, Err(ReplacementObjection::Alive | ReplacementObjection::MayReturn)) {
             let closed_at = self.closed_at.get(&(seen.broker.clone(), seen.group.master_epoch));
             return departure::replace(seen, memory, closed_at.copied().map(since));
         }
-        if verdict == Err(Objection::MassSilence) {
+        if verdict == Err(ReplacementObjection::MassSilence) {
             self.held.push(seen.broker.clone());
         }
         election::fail_over(seen, master, verdict.ok()?)

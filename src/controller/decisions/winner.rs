@@ -1,8 +1,9 @@
 //! Who wins an election, on each occasion for one.
 
-use super::candidacy::{self, Target, has_lost_messages, may_win, ranked, veto};
+use super::candidacy::{Target, has_lost_messages, may_win, ranked, veto};
+use super::objection::{Waiter, WinnerObjection};
 use super::observed::Observed;
-use super::replacement::{Objection, may_replace};
+use super::replacement::{ReplacementObjection, may_replace};
 use super::restarts;
 use storage::controller::{Candidate, ElectionReason, GroupPhase};
 use storage::deliberate_bug::Bug;
@@ -42,7 +43,7 @@ pub(in crate::controller) enum NoElection {
     MasterStays,
     NoCandidate,
     /// The replica with this id may not win.
-    Unfit(i64, candidacy::Objection),
+    Unfit(i64, WinnerObjection),
 }
 
 /// The winner's id, with the reason for the history.
@@ -61,7 +62,7 @@ pub(in crate::controller) fn choose(seen: &Observed<'_>, occasion: Occasion) -> 
         Occasion::MasterStopping(reason) => {
             let winner = unbroken()?;
             seen.registration(winner.id)
-                .ok_or(NoElection::Unfit(winner.id, candidacy::Objection::Unregistered))?;
+                .ok_or(NoElection::Unfit(winner.id, WinnerObjection::Unregistered))?;
             check_fit(seen, &winner, Target::of(seen))?;
             Ok((winner.id, reason))
         }
@@ -99,7 +100,7 @@ fn requested(seen: &Observed<'_>, requester: i64) -> Choice {
         return restarted(seen, requester);
     }
     let reason = may_replace(seen, None).map_err(|objection| match objection {
-        Objection::Alive if restarts::may_follow(seen, requester) => NoElection::MasterStays,
+        ReplacementObjection::Alive if restarts::may_follow(seen, requester) => NoElection::MasterStays,
         // The broker asks again. If it were told of the master, it would follow one that may be dead.
         _ => NoElection::NoCandidate,
     })?;
@@ -124,6 +125,7 @@ fn restarted(seen: &Observed<'_>, master: i64) -> Choice {
         candidates.iter().find(|c| c.is_in_sync && (c.epoch, c.max_offset) > (own.epoch, own.max_offset));
     // The request may be a delayed one of a running master, whose slave only has the newer heartbeat.
     let ahead = ahead.filter(|_| !seen.has_run_for(master, seen.timeout(master)));
+    // Unlike `veto`, this holds back a former master even if it has restarted since.
     if ahead.is_some_and(|c| seen.is_paused() || seen.is_excluded(c.id) || seen.readmitted.contains(&c.id)) {
         return Err(NoElection::NoCandidate);
     }
@@ -144,8 +146,8 @@ fn designated(seen: &Observed<'_>, wanted: Option<i64>, requested: Option<Target
     if (wanted, winner) == (None, None) {
         // The caller waits for these to pass.
         for candidate in ranked(seen) {
-            if let Err(why @ (candidacy::Objection::Readmitted | candidacy::Objection::Short(_))) =
-                veto(seen, candidate.id)
+            if let Err(why) = veto(seen, candidate.id)
+                && why.is_awaited_by(Waiter::Switchover)
             {
                 return Err(NoElection::Unfit(candidate.id, why));
             }

@@ -3,7 +3,7 @@
 use super::brokers::{self, BrokerSettings, Brokers};
 use super::topics::{self, Difference};
 use crate::controller::Controller;
-use crate::controller::decisions::candidacy::SENDS_WAIT;
+use crate::controller::decisions::objection::SENDS_WAIT;
 use crate::controller::decisions::observed::Observed;
 use std::ops::Range;
 use storage::command::Name;

@@ -1,7 +1,8 @@
 //! An operator's directives for a group: a pause, a replica that is never elected, and one that is about to stop.
 
 use super::brokers;
-use crate::controller::decisions::candidacy::{Objection, may_win, ranked, veto};
+use crate::controller::decisions::candidacy::{may_win, ranked, veto};
+use crate::controller::decisions::objection::Waiter;
 use crate::controller::decisions::observed::{Observed, Presence};
 use crate::controller::{Brokers, Caller, Controller, Error};
 use crate::util::phrases::first_of;
@@ -148,11 +149,9 @@ fn spare(seen: &Observed<'_>, id: i64, needed_in_sync: &BTreeMap<i64, usize>) ->
     others.retain(|c| {
         c.id != id && c.is_in_sync && !seen.has_restarted(c.id) && may_win(seen, c, None).is_ok()
     });
-    // The switchover waits for a former master.
-    let verdicts = [Ok(()), Err(Objection::Readmitted)];
-    let successor = verdicts
-        .iter()
-        .find_map(|verdict| others.iter().map(|c| c.id).find(|id| veto(seen, *id) == *verdict));
+    let ids = || others.iter().map(|c| c.id);
+    let is_awaited = |id: &i64| veto(seen, *id).is_err_and(|why| why.is_awaited_by(Waiter::PrepareStop));
+    let successor = ids().find(|id| veto(seen, *id).is_ok()).or_else(|| ids().find(is_awaited));
     let master = group.master.filter(|master| *master != id).or(successor);
     let told = [master, group.master].into_iter().find_map(|id| needed_in_sync.get(&id?).copied());
     let needed = told.unwrap_or((group.replicas.len() - 1).min(2)).max(1);

@@ -1,10 +1,10 @@
 //! The operator's commands: status, an immediate election, and import.
 
-use crate::controller::decisions::candidacy::{Objection, Target};
+use crate::controller::decisions::candidacy::Target;
 use crate::controller::decisions::election::{self, Update};
+use crate::controller::decisions::objection::Waiter;
 use crate::controller::decisions::observed::Observed;
 use crate::controller::decisions::recovery::{self, ForeignGroup};
-use crate::controller::decisions::shortfall::Shortfall;
 use crate::controller::decisions::winner::{NoElection, Occasion};
 use crate::controller::reports::hidden::HiddenTopic;
 use crate::controller::reports::status::GroupStatus;
@@ -73,13 +73,7 @@ impl Controller {
         caller: &Caller<'_>,
     ) -> Result<Option<Target>, Error> {
         self.await_catch_up(broker, NEXT_HEARTBEAT_WITHIN, caller, |seen, target| {
-            matches!(
-                election::hold(seen, Occasion::Designated { wanted, target }),
-                Err(NoElection::Unfit(
-                    _,
-                    Objection::Behind(_) | Objection::Readmitted | Objection::Short(Shortfall::Unknown)
-                ))
-            )
+            must_wait(seen, wanted, target, Waiter::Election)
         })
         .await
     }
@@ -124,6 +118,17 @@ impl Controller {
         };
         self.transact(broker, true, caller, decide).await?
     }
+}
+
+/// Returns whether an operator's election meets an objection that this `waiter` gives time to pass.
+pub(super) fn must_wait(
+    seen: &Observed<'_>,
+    wanted: Option<i64>,
+    target: Option<Target>,
+    waiter: Waiter,
+) -> bool {
+    let result = election::hold(seen, Occasion::Designated { wanted, target });
+    matches!(result, Err(NoElection::Unfit(_, why)) if why.is_awaited_by(waiter))
 }
 
 pub(in crate::controller) fn explain(why: NoElection, broker: &str, id: Option<i64>, force: bool) -> String {

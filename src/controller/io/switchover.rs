@@ -2,12 +2,13 @@
 //! ends it even if the operator has gone.
 
 use super::inquiry::Inquiry;
-use super::operations::explain;
+use super::operations::{explain, must_wait};
 use super::topics;
-use crate::controller::decisions::candidacy::{Objection, Target, may_win, ranked, veto};
+use crate::controller::decisions::candidacy::{Target, may_win, ranked, veto};
 use crate::controller::decisions::election::{self, Update};
+use crate::controller::decisions::objection::Waiter;
 use crate::controller::decisions::observed::Observed;
-use crate::controller::decisions::replacement::{self, may_replace};
+use crate::controller::decisions::replacement::{ReplacementObjection, may_replace};
 use crate::controller::decisions::winner::{self, NoElection, Occasion};
 use crate::controller::decisions::{fence, recovery};
 use crate::controller::{Brokers, Caller, Controller, Error, RETRY_DELAY};
@@ -203,7 +204,7 @@ impl Controller {
         let may_be_running = |seen: &Observed<'_>, _| {
             matches!(
                 may_replace(seen, None),
-                Err(replacement::Objection::NoWitness | replacement::Objection::MayReturn)
+                Err(ReplacementObjection::NoWitness | ReplacementObjection::MayReturn)
             )
         };
         self.await_catch_up(broker, RETURN_WAIT, &caller.with_time(RETURN_WAIT + ALLOWANCE), may_be_running)
@@ -241,17 +242,7 @@ impl Controller {
         caller: &Caller<'_>,
     ) -> Result<Option<Target>, Error> {
         self.await_catch_up(broker, CATCH_UP_WAIT, caller, |seen, target| {
-            let result = election::hold(seen, Occasion::Designated { wanted: id, target });
-            matches!(
-                result,
-                Err(NoElection::Unfit(
-                    _,
-                    Objection::Behind(_)
-                        | Objection::Unheard(_)
-                        | Objection::Readmitted
-                        | Objection::Short(_)
-                ))
-            )
+            must_wait(seen, id, target, Waiter::Switchover)
         })
         .await
     }

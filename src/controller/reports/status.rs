@@ -3,11 +3,10 @@
 use super::SAFE_RETURN;
 use super::hidden::HiddenTopic;
 use super::uncopied::Uncopied;
-use crate::controller::decisions::candidacy::{self, ranked, veto};
+use crate::controller::decisions::candidacy::{ranked, veto};
+use crate::controller::decisions::objection::{ELECTING, Effect};
 use crate::controller::decisions::observed::{Claim, Observed, Presence};
-use crate::controller::decisions::replacement::{Objection, may_replace};
-use crate::controller::decisions::restarts::Doubt;
-use crate::controller::decisions::shortfall::Shortfall;
+use crate::controller::decisions::replacement::{ReplacementObjection, may_replace};
 use serde::{Deserialize, Serialize};
 use storage::command::Name;
 use storage::controller::{Candidate, GroupPhase, id_list};
@@ -15,7 +14,6 @@ use storage::directives::{ALL_GROUPS, Directive};
 use storage::route_info::Given;
 
 const STOPPING: &str = "stopping";
-const ELECTING: &str = "electing";
 
 /// A group in `GET /api/v1/controller`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -219,24 +217,21 @@ fn problem(seen: &Observed<'_>, unix_ms: u64) -> Option<(&'static str, String)> 
         ),
         (GroupPhase::Active, _) if vetoed.is_some() => {
             let (id, why) = vetoed?;
-            let code = match why {
-                candidacy::Objection::Restarted(Doubt::Missing(_)) => "awaiting-replicas",
-                candidacy::Objection::Readmitted | candidacy::Objection::Short(Shortfall::Unknown | Shortfall::Likely) => return Some((ELECTING, why.explain(seen.broker, id))),
-                candidacy::Objection::Excluded => "excluded",
-                _ => "log-lost",
-            };
-            (code, format!("{}. {FORCE}", why.explain(seen.broker, id)))
+            match why.effect() {
+                Effect::Vetoes(code) if code != ELECTING => (code, format!("{}. {FORCE}", why.explain(seen.broker, id))),
+                _ => (ELECTING, why.explain(seen.broker, id)),
+            }
         }
         (GroupPhase::Active, None) if is_any_member_alive => {
             (ELECTING, "an in-sync replica is back; its broker asks for an election within 5 s".to_owned())
         }
         (GroupPhase::Active, Some(_)) if is_any_member_alive => {
             let text = match may_replace(seen, None) {
-                Err(Objection::NoWitness) => {
+                Err(ReplacementObjection::NoWitness) => {
                     "the master is not heard, but the other replicas were interrupted too; it is replaced once one of \
                      them has been heard for a whole heartbeat timeout"
                 }
-                Err(Objection::MayReturn) => "the master is not heard; an in-sync replica replaces it unless it reconnects soon",
+                Err(ReplacementObjection::MayReturn) => "the master is not heard; an in-sync replica replaces it unless it reconnects soon",
                 _ => "the master is dead, and an in-sync replica is about to replace it",
             };
             (ELECTING, text.to_owned())

@@ -1,8 +1,8 @@
 //! Objections to a winner.
 
 use super::*;
-use crate::controller::decisions::candidacy::Objection;
 use crate::controller::decisions::election::hold;
+use crate::controller::decisions::objection::WinnerObjection;
 use crate::controller::decisions::recovery::force_election;
 use crate::controller::decisions::winner::{NoElection, Occasion};
 use crate::liveness::Sighting;
@@ -13,7 +13,7 @@ fn at(offset: i64, mut sighting: Sighting) -> Sighting {
 }
 
 /// Returns the objection to an operator's election of replica 2, without and with `--force`.
-fn objections(fleet: &Fleet, sightings: &[Sighting]) -> [Option<Objection>; 2] {
+fn objections(fleet: &Fleet, sightings: &[Sighting]) -> [Option<WinnerObjection>; 2] {
     let results = fleet.apply(sightings, |seen| {
         [hold(seen, Occasion::Designated { wanted: Some(2), target: None }), force_election(seen, Some(2), 0)]
     });
@@ -40,10 +40,16 @@ fn objections_rank_members_ahead_of_the_offset_but_prevent_no_failover() {
 fn objections_refuse_a_switchover_and_force_overrides_only_a_lag() {
     let mut fleet = Fleet::new(1, &three());
     assert_eq!(objections(&fleet, &[heard(1, 0), heard(2, 0)]), [None; 2]);
-    assert_eq!(objections(&fleet, &[heard(1, 0), at(99, heard(2, 0))]), [Some(Objection::Behind(1)), None]);
-    assert_eq!(objections(&fleet, &[heard(1, 0), heard(2, 2_500)]), [Some(Objection::Unheard(ms(2_500))); 2]);
+    assert_eq!(
+        objections(&fleet, &[heard(1, 0), at(99, heard(2, 0))]),
+        [Some(WinnerObjection::Behind(1)), None]
+    );
+    assert_eq!(
+        objections(&fleet, &[heard(1, 0), heard(2, 2_500)]),
+        [Some(WinnerObjection::Unheard(ms(2_500))); 2]
+    );
     fleet.route("c", 1, 0, 1);
-    assert_eq!(objections(&fleet, &[heard(1, 0), heard(2, 0)]), [Some(Objection::Unregistered); 2]);
+    assert_eq!(objections(&fleet, &[heard(1, 0), heard(2, 0)]), [Some(WinnerObjection::Unregistered); 2]);
 }
 
 #[test]

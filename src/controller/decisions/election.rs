@@ -3,6 +3,7 @@
 use super::candidacy::ranked;
 use super::observed::Observed;
 use super::restarts;
+use super::set;
 use super::shortfall;
 use super::winner::{self, NoElection, Occasion, has_living_member};
 use std::collections::BTreeSet;
@@ -17,6 +18,15 @@ pub(super) const MASTER_EPOCH_MARGIN: i32 = 1_000;
 pub(in crate::controller) struct Update {
     pub(in crate::controller) group: ControlledGroup,
     pub(in crate::controller) change: GroupChange,
+}
+
+impl Update {
+    /// Describes a group whose set, or only its set epoch, has changed.
+    pub(super) fn of_set(group: ControlledGroup) -> Self {
+        let change =
+            GroupChange::SetChanged { members: group.sync_state_set.clone(), set_epoch: group.set_epoch };
+        Self { group, change }
+    }
 }
 
 pub(super) fn next_epoch(group: &ControlledGroup) -> i32 {
@@ -37,11 +47,9 @@ fn elect(seen: &Observed<'_>, id: i64, reason: ElectionReason) -> Update {
         master: Some(id),
         former_master: before.master.or(before.former_master),
         master_epoch: next_epoch(before),
-        sync_state_set: BTreeSet::from([id]),
-        set_epoch: before.set_epoch.saturating_add(1),
         phase: GroupPhase::Active,
         notes: GroupNotes::default(),
-        ..before.clone()
+        ..set::change(before.clone(), BTreeSet::from([id]))
     };
     let election = Election {
         id,
@@ -108,17 +116,13 @@ pub(in crate::controller) fn without_winner<'a>(
 /// Replaces a dead master, or records that the group has none. Does nothing while no replica is running, so
 /// that a group that was unreachable as a whole keeps its master.
 pub(super) fn fail_over(seen: &Observed<'_>, master: i64, reason: ElectionReason) -> Option<Update> {
-    hold(seen, Occasion::MasterDied(reason)).ok().or_else(|| drop_short_members(seen)).or_else(|| {
-        let waits = seen.is_paused() || has_living_member(seen) || seen.candidates().is_empty();
-        (!waits).then(|| lose_master(seen, master, reason))
-    })
-}
-
-fn drop_short_members(seen: &Observed<'_>) -> Option<Update> {
-    let group = shortfall::drop_members(seen)?;
-    let change =
-        GroupChange::SetChanged { members: group.sync_state_set.clone(), set_epoch: group.set_epoch };
-    Some(Update { group, change })
+    hold(seen, Occasion::MasterDied(reason))
+        .ok()
+        .or_else(|| shortfall::drop_members(seen).map(Update::of_set))
+        .or_else(|| {
+            let waits = seen.is_paused() || has_living_member(seen) || seen.candidates().is_empty();
+            (!waits).then(|| lose_master(seen, master, reason))
+        })
 }
 
 fn lose_master(seen: &Observed<'_>, master: i64, reason: ElectionReason) -> Update {

@@ -4,6 +4,7 @@
 use super::candidacy::Target;
 use super::election::{self, Update};
 use super::observed::Observed;
+use super::set;
 use super::winner::Occasion;
 use crate::controller::request::SyncStateSet;
 use std::collections::BTreeSet;
@@ -35,7 +36,7 @@ pub(in crate::controller) fn start(
     unix_ms: u64,
     limit: Duration,
 ) -> Update {
-    let mut group = ControlledGroup { set_epoch: group.set_epoch.saturating_add(1), ..group.clone() };
+    let mut group = set::renew(group);
     group.notes.fence = Some(Fence {
         winner,
         is_confirmed: false,
@@ -46,9 +47,9 @@ pub(in crate::controller) fn start(
 }
 
 /// The new set epoch makes the master take the real set again.
-fn abort(mut group: ControlledGroup, why: &str) -> Update {
+fn abort(group: &ControlledGroup, members: BTreeSet<i64>, why: &str) -> Update {
+    let mut group = set::change(group.clone(), members);
     group.notes.fence = None;
-    group.set_epoch = group.set_epoch.saturating_add(1);
     Update {
         change: GroupChange::FenceAborted { why: why.into(), members: group.sync_state_set.clone() },
         group,
@@ -58,13 +59,13 @@ fn abort(mut group: ControlledGroup, why: &str) -> Update {
 /// Draws the consequences of the current master's code 1001, which is refused in any case.
 pub(in crate::controller) fn proposed(group: &ControlledGroup, set: &SyncStateSet) -> Option<Update> {
     let (fence, master) = group.notes.fence.zip(group.master)?;
-    let mut group = group.clone();
     // A master that has not learned of the fence yet is one set epoch behind.
     if !set.members.contains(&fence.winner) && set.epoch >= group.set_epoch - 1 {
-        group.sync_state_set.retain(|id| *id == master || set.members.contains(id));
-        group.notes.restarted.retain(|id| set.members.contains(id));
-        return Some(abort(group, "the master dropped the winner"));
+        let members =
+            group.sync_state_set.iter().copied().filter(|id| *id == master || set.members.contains(id));
+        return Some(abort(group, members.collect(), "the master dropped the winner"));
     }
+    let mut group = group.clone();
     group.notes.fence = Some(Fence { is_confirmed: true, ..fence });
     (set.epoch == group.set_epoch && !fence.is_confirmed)
         .then_some(Update { group, change: GroupChange::FenceConfirmed { id: master } })
@@ -106,7 +107,7 @@ impl Progress {
         } else {
             "the master did not confirm the fence in time"
         };
-        Some(abort(group.clone(), why))
+        Some(abort(group, group.sync_state_set.clone(), why))
     }
 
     /// Returns the offset in the master's second heartbeat since the confirmation. The first may have been built

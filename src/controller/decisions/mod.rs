@@ -7,6 +7,7 @@
 //! - `objection`: what each objection to a winner does.
 //! - `loss_policy`: whether a group waits for messages that its members lack.
 //! - `winner`, `election`, `fence`, `recovery`: who wins, and what that does to a group.
+//! - `set`: how a SyncStateSet changes.
 //! - `rules`, `replies`: the answers to brokers' requests.
 //! - `watchdog`, `newcomers`, `notifier`: what the leader does without a request.
 
@@ -27,6 +28,7 @@ pub(super) mod replacement;
 pub(super) mod replies;
 pub(super) mod restarts;
 pub(super) mod rules;
+mod set;
 pub(super) mod shortfall;
 pub(super) mod uncopied_topics;
 pub(super) mod watchdog;

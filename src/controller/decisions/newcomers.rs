@@ -6,10 +6,11 @@
 
 use super::election::Update;
 use super::observed::Observed;
+use super::set;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::command::Name;
-use storage::controller::{ControlledGroup, GroupChange, GroupPhase};
+use storage::controller::GroupPhase;
 use storage::deliberate_bug::Bug;
 
 /// A rise makes the master's proposals fail until its next poll, so it waits for a replica that only reconnects.
@@ -60,10 +61,7 @@ impl Newcomers {
         }
         let may_change =
             || group.phase == GroupPhase::Active && group.notes.fence.is_none() && !seen.is_outdated();
-        let set_epoch = group.set_epoch.checked_add(1)?;
-        (is_due && may_change() && !Bug::DeadNewcomerIsAwaited.is_on()).then(|| Update {
-            change: GroupChange::SetChanged { members: group.sync_state_set.clone(), set_epoch },
-            group: ControlledGroup { set_epoch, ..group.clone() },
-        })
+        let is_due = is_due && may_change() && !Bug::DeadNewcomerIsAwaited.is_on();
+        is_due.then(|| set::renew(group)).filter(|renewed| renewed != group).map(Update::of_set)
     }
 }

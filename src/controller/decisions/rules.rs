@@ -5,7 +5,7 @@ use super::candidacy::{Target, false_newcomers};
 use super::election::{self, Update};
 use super::observed::{Observed, Presence};
 use super::winner::{NoElection, Occasion};
-use super::{fence, recovery, replies, restarts};
+use super::{fence, recovery, replies, restarts, set};
 use crate::controller::request::{GroupRequest, SyncStateSet};
 use crate::remoting::protocol::Reply;
 use crate::remoting::wire::codes::result;
@@ -315,9 +315,9 @@ fn rejection(code: i32, why: &str) -> Reply {
 }
 
 fn alter_set(group: &ControlledGroup, set: &SyncStateSet) -> Decision {
-    let set_epoch = set.epoch.saturating_add(1);
-    let mut group = ControlledGroup { sync_state_set: set.members.clone(), set_epoch, ..group.clone() };
-    group.notes.restarted.retain(|id| set.members.contains(id));
+    // The master's set epoch may be ahead of ours.
+    let group = set::change(ControlledGroup { set_epoch: set.epoch, ..group.clone() }, set.members.clone());
+    let set_epoch = group.set_epoch;
     let reply = replies::with_set(&group).with("newSyncStateSetEpoch", &set_epoch.to_string());
     Decision::updating(reply, group, GroupChange::SetChanged { members: set.members.clone(), set_epoch })
 }
@@ -350,13 +350,8 @@ fn clean(seen: &Observed<'_>, named: &BTreeSet<i64>, even_if_alive: bool) -> Dec
         let loses_master = before.master.is_some_and(|master| ids.contains(&master));
         let mut group = if loses_master { election::without_master(before) } else { before.clone() };
         group.replicas.retain(|id, _| !ids.contains(id));
-        group.sync_state_set.retain(|id| !ids.contains(id));
-        group.notes.restarted.retain(|id| !ids.contains(id));
-        // A master takes a set only with a higher set epoch.
-        if group.sync_state_set != before.sync_state_set {
-            group.set_epoch = group.set_epoch.saturating_add(1);
-        }
-        group
+        let members = &before.sync_state_set - &ids;
+        if members == before.sync_state_set { group } else { set::change(group, members) }
     };
     Decision::updating(Reply::success(), group, GroupChange::Cleaned { ids })
 }

@@ -7,6 +7,7 @@
 
 use super::observed::{LossPolicy, Observed};
 use super::restarts::last_epoch;
+use super::set;
 use crate::liveness::{Link, Sighting};
 use std::time::Duration;
 use storage::controller::ControlledGroup;
@@ -80,9 +81,8 @@ fn certainty(sighting: &Sighting, lead: Duration) -> Shortfall {
 /// Returns the group as the master's own change of the set would have left it, if it waits and a member is
 /// certainly short.
 pub(super) fn drop_members(seen: &Observed<'_>) -> Option<ControlledGroup> {
-    let mut group = (seen.loss_policy == LossPolicy::Wait).then(|| (*seen.group).clone())?;
-    group.sync_state_set.retain(|id| of(seen, *id) != Some(Shortfall::Certain));
-    group.notes.restarted.retain(|id| group.sync_state_set.contains(id));
-    group.set_epoch = group.set_epoch.checked_add(1)?;
-    (group.sync_state_set != seen.group.sync_state_set).then_some(group)
+    let group = Some(&*seen.group).filter(|_| seen.loss_policy == LossPolicy::Wait)?;
+    let mut members = group.sync_state_set.clone();
+    members.retain(|id| of(seen, *id) != Some(Shortfall::Certain));
+    (members != group.sync_state_set).then(|| set::change(group.clone(), members))
 }

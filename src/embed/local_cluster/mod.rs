@@ -8,7 +8,6 @@ use super::{Error, Node, NodeBuilder};
 use crate::node::raise_low_open_files;
 use member::Member;
 use partition::Partition;
-use raft::MemberChange;
 use raft::util::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -220,11 +219,11 @@ impl LocalCluster {
         let peers: Vec<_> = all.map(|(id, member)| (*id, member.peer_address())).collect();
         member.default_members(&peers);
         member.start(&self.directory, &self.partition).await?;
-        let new = raft::Member { id, address: member.peer_address().to_string() };
+        let peer_address = member.peer_address().to_string();
         self.members.insert(id, member);
         let mut why = "no leader".to_owned();
         let joined = async {
-            while let Err(error) = self.make_voter(new.clone()).await {
+            while let Err(error) = self.make_voter(id, &peer_address).await {
                 why = error.to_string();
                 sleep(POLL_INTERVAL).await;
             }
@@ -235,19 +234,9 @@ impl LocalCluster {
         joined.map_err(|_| Error::Unavailable(format!("node {id} has not joined: {why}")))?.map(|()| id)
     }
 
-    /// Makes the changes that are still missing, so it can be repeated.
-    async fn make_voter(&self, new: raft::Member) -> Result<(), Error> {
-        let leader = self.node(self.leader().await?).ok_or(Error::Stopped)?;
-        let changed = leader.access.call(async move |running| {
-            let (node, id, deadline) = (&running.node, new.id, Instant::now() + WAIT_MAX);
-            match node.status().members.iter().find(|known| known.member.id == id) {
-                Some(known) if known.voter => return Ok(()),
-                Some(_) => {}
-                None => node.change_members(MemberChange::AddLearner(new), deadline).await?,
-            }
-            node.change_members(MemberChange::Promote(id), deadline).await
-        });
-        changed.await?.map_err(|error| Error::Refused(error.to_string()))
+    /// Can be repeated.
+    async fn make_voter(&self, id: u64, peer_address: &str) -> Result<(), Error> {
+        self.node(self.leader().await?).ok_or(Error::Stopped)?.add_member(id, peer_address).await
     }
 
     /// Stops all nodes, and deletes their data.

@@ -20,8 +20,7 @@ impl Target {
     /// Returns `None` without a living master, which makes an operator's election a failover.
     pub(in crate::controller) fn of(seen: &Observed<'_>) -> Option<Self> {
         let master = seen.group.master.filter(|id| seen.is_alive(*id))?;
-        let recent = seen.sightings_of(master).filter(|sighting| sighting.idle < sighting.heartbeat.timeout);
-        let offset = recent.map(|sighting| sighting.heartbeat.max_offset).max()?;
+        let offset = seen.recent_sightings(master).map(|sighting| sighting.heartbeat.max_offset).max()?;
         Some(Self { master_epoch: seen.group.master_epoch, offset })
     }
 }

@@ -70,8 +70,7 @@ fn elect(seen: &Observed<'_>, id: i64, reason: ElectionReason) -> Update {
 fn may_go_on_without(seen: &Observed<'_>, winner: i64) -> bool {
     let group = &*seen.group;
     // A close does not rule that out: a broker also closes a connection on which its requests time out.
-    let is_heard = |id: i64| seen.is_alive(id) && seen.is_responsive(id);
-    let is_unheard = |id: i64| id != winner && !is_heard(id) && !seen.has_restarted(id);
+    let is_unheard = |id: i64| id != winner && !seen.is_in_touch(id) && !seen.has_restarted(id);
     group.master.or(group.former_master).is_some_and(|master| {
         is_unheard(master)
             && !seen.is_alive(master)

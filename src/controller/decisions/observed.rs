@@ -4,7 +4,7 @@ mod presence;
 
 pub(in crate::controller) use presence::Presence;
 
-use crate::liveness::{Heartbeat, Link, Sighting, Survey};
+use crate::liveness::{Heartbeat, Sighting, Survey};
 use presence::{is_running, may_be_current};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -88,13 +88,10 @@ impl<'a> Observed<'a> {
     pub(in crate::controller) fn is_plain_claimant(&self, address: &Name) -> bool {
         let group = &*self.group;
         let mut ids = group.replicas.keys().copied().filter(|id| group.address(*id) == Some(address));
-        let is_gone = |id| {
-            self.has_waited_for(id)
-                && self.presence(id) == Presence::Silent
-                && self.sightings_of(id).all(|s| s.link != Link::Open)
-        };
         match group.phase {
-            GroupPhase::Active => group.master_address() != Some(address) && ids.all(is_gone),
+            GroupPhase::Active => {
+                group.master_address() != Some(address) && ids.all(|id| self.has_vanished(id))
+            }
             GroupPhase::Imported => ids.next().is_none(),
             GroupPhase::New | GroupPhase::Restored { .. } => false,
         }

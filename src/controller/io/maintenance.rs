@@ -133,9 +133,8 @@ fn is_down(seen: &Observed<'_>, id: i64) -> bool {
 /// Checks that the group accepts messages without a replica. Returns the master that it would have.
 fn spare(seen: &Observed<'_>, id: i64, needed_in_sync: &BTreeMap<i64, usize>) -> Result<i64, String> {
     let group = &*seen.group;
-    let has_master = group.master.is_some_and(|master| {
-        seen.is_alive(master) && seen.is_responsive(master) && seen.has_taken_role(master)
-    });
+    let has_master =
+        group.master.is_some_and(|master| seen.is_in_touch(master) && seen.has_taken_role(master));
     if !has_master || group.phase != GroupPhase::Active || seen.is_outdated() {
         return Err("the group has no working master".to_owned());
     }

@@ -1,12 +1,24 @@
-//! Whether a replica is running. How much silence a decision tolerates depends on what a mistake would cost:
+//! Whether a replica is running. Every such test is here. How much each tolerates depends on what a mistake would cost.
 //!
-//! | test | silence below | what it decides |
+//! | test | it holds if some node | what it decides |
 //! | --- | --- | --- |
-//! | `has_current_offset` | one heartbeat | whether its offset may be compared with another's |
-//! | `is_responsive` | a quarter of its timeout | whether a planned step may count on it |
-//! | not `is_fading` | half | whether a master needs no closer watch |
-//! | `is_running` | three quarters | whether it can win a failover, or witness a master's silence |
-//! | `is_alive` | its timeout | whether it keeps its role, its id and its address |
+//! | `has_current_offset` | has an open connection, and no heartbeat is missing | whether its offset may be compared with another's |
+//! | `is_responsive` | heard it within a quarter of its timeout, even if it has closed since | whether a planned step may count on it |
+//! | `is_in_touch` | finds it both responsive and alive | whether it is sure to learn of a decision |
+//! | not `is_fading` | has an open connection, and heard it within half of its timeout | whether a master needs no closer watch |
+//! | `is_running` | has an open connection, and heard it within three quarters | whether it can win a failover |
+//! | `has_run_for` | has found it running, without a break, for a given time | whether it can witness a master's silence, or has waited for the others |
+//! | `may_be_current` | has an open connection, and heard it within the 9 s between a starting broker's heartbeats | whether a heartbeat may describe its present log |
+//! | `returned` | has such a heartbeat, and it is responsive or may be starting | whether a restarted member need not wait for it |
+//! | `is_alive` | heard it within its timeout, and it has not closed its connections | whether it keeps its id and its address |
+//! | `master_presence` | finds it alive, or no node has had the time to hear it | whether a master keeps its role |
+//!
+//! Two tests say that it has ended, which takes more than failing those above:
+//!
+//! | test | it holds if | what it decides |
+//! | --- | --- | --- |
+//! | `has_exited` | it closed its connections while it was still responsive | whether it can no longer acknowledge |
+//! | `has_vanished` | it has been silent for its timeout, and has no open connection | whether a broker at its address runs outside controller mode |
 
 use super::Observed;
 use crate::controller::request::TIMEOUT_DEFAULT;
@@ -36,6 +48,10 @@ impl<'a> Observed<'a> {
         self.idle(id).is_some_and(|idle| idle < self.responsive_within(id))
     }
 
+    pub(crate) fn is_in_touch(&self, id: i64) -> bool {
+        self.is_alive(id) && self.is_responsive(id)
+    }
+
     pub(crate) fn responsive_within(&self, id: i64) -> Duration {
         (self.timeout(id) / 4).max(NEXT_HEARTBEAT_WITHIN)
     }
@@ -45,9 +61,13 @@ impl<'a> Observed<'a> {
         !self.sightings_of(id).any(|s| s.link == Link::Open && s.idle < s.heartbeat.timeout / 2)
     }
 
+    /// Returns the sightings of a replica that are within its timeout.
+    pub(crate) fn recent_sightings(&self, id: i64) -> impl Iterator<Item = &'a Sighting> {
+        self.sightings_of(id).filter(|sighting| sighting.idle < sighting.heartbeat.timeout)
+    }
+
     pub(crate) fn presence(&self, id: i64) -> Presence {
-        let recent = self.sightings_of(id).filter(|sighting| sighting.idle < sighting.heartbeat.timeout);
-        let any = |link| recent.clone().any(|sighting| sighting.link == link);
+        let any = |link| self.recent_sightings(id).any(|sighting| sighting.link == link);
         if any(Link::Open) {
             Presence::Alive
         } else if any(Link::ClosedByPeer) {
@@ -68,6 +88,12 @@ impl<'a> Observed<'a> {
         let closed_promptly =
             |s: &Sighting| s.link == Link::ClosedByPeer && s.idle < s.steady + self.responsive_within(id);
         self.presence(id) == Presence::Disconnected && self.sightings_of(id).any(closed_promptly)
+    }
+
+    pub(super) fn has_vanished(&self, id: i64) -> bool {
+        self.has_waited_for(id)
+            && self.presence(id) == Presence::Silent
+            && self.sightings_of(id).all(|sighting| sighting.link != Link::Open)
     }
 
     /// Returns the master's presence. Its silence means nothing until it has had time to reach the nodes.

@@ -189,18 +189,6 @@ async fn partial_registrations_on_a_new_connection_keep_all_topics_of_the_broker
 }
 
 #[tokio::test(start_paused = true)]
-async fn master_is_asked_again_if_the_first_part_of_its_round_has_failed() {
-    for (first, last) in [("b c", "d e"), ("d e", "b c")] {
-        let nodes = simulated::cluster(1).await;
-        let mut connection = Client::connect(nodes[0].address()).await;
-        assert_eq!(connection.ask(&listing(first, 1).register().with("bodyCrc32", "7")).await.code, 1);
-        connection.done(&listing(last, 1).register()).await;
-        assert_eq!(register_while_asked(&mut connection, &listing("b c d e", 1)).await, 1, "{first} failed");
-        assert_eq!(routed(&nodes).await, "b c d e");
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn master_is_not_asked_again_if_it_lists_all_topics_or_never_its_own() {
     let nodes = simulated::cluster(1).await;
     let mut connections = vec![registered(&nodes, 0, &listing("b c d", 1)).await];

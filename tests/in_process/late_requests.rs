@@ -151,8 +151,7 @@ async fn lower_state_version_is_late_only_until_it_has_been_answered() {
         assert_eq!(master.ask(&copied.register()).await.code, first_code);
         master.done(&copied.register()).await;
         assert_eq!(topics(&nodes).await, [(queues, 6), (4, 6)]);
-        let asked = crate::convergence::register_while_asked(&mut master, &copied).await;
-        assert_eq!(asked, usize::from(first_code != 0), "only a refusal costs another registration");
+        assert_eq!(master.done(&copied.query_data_version()).await.field("changed"), Some("false"));
     }
 }
 

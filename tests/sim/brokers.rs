@@ -164,12 +164,11 @@ impl Broker {
         self.choose_host_and_nodes(record.nodes());
         network.power_on(self.host_id);
         let mut dice = Dice::of(self.seed, "broker settings", self.number);
-        let settings = Settings {
-            forces: dice.chance(60),
-            // On a shared connection, a node cannot tell which request is late (`docs/guarantees.md`).
-            splits: dice.chance(12) && self.brokers.len() == 1,
-            sends_single_topics: dice.chance(25),
-        };
+        let forces = dice.chance(60);
+        // On a shared connection, a node cannot tell which request is late (`docs/guarantees.md`).
+        let splits = dice.chance(12) && self.brokers.len() == 1;
+        // A real broker that splits its registration ignores `forceRegister=false`.
+        let settings = Settings { forces: forces || splits, splits, sends_single_topics: dice.chance(25) };
         let mut observed = record.lock();
         for broker in &self.brokers {
             observed.dead.deaths.remove(&broker.key);

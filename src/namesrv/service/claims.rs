@@ -23,11 +23,7 @@ pub(super) struct Claim {
 
 /// The claims of the brokers that share a connection.
 #[derive(Debug, Default)]
-pub(super) struct Claims {
-    entries: BTreeMap<BrokerKey, Entry>,
-    /// The number of the last registration that failed, whichever broker sent it.
-    last_failed: Option<u64>,
-}
+pub(super) struct Claims(BTreeMap<BrokerKey, Entry>);
 
 #[derive(Debug)]
 struct Entry {
@@ -39,11 +35,11 @@ struct Entry {
 
 impl Claims {
     pub(super) fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+        self.0.is_empty()
     }
 
     pub(super) fn get(&self, broker: &BrokerKey) -> Option<Claim> {
-        self.entries.get(broker).map(|entry| entry.claim)
+        self.0.get(broker).map(|entry| entry.claim)
     }
 
     /// Returns whether the broker's last registration was settled, and its group has not changed since.
@@ -56,24 +52,15 @@ impl Claims {
     /// Notes the arrival of a registration, and hands it the tally. One that is not accepted may have listed
     /// anything, so it leaves the claim unsettled and without a tally.
     pub(super) fn begin(&mut self, broker: &BrokerKey, number: u64) -> Option<Tally> {
-        let entry = self.entries.get_mut(broker)?;
+        let entry = self.0.get_mut(broker)?;
         entry.latest = number;
         entry.claim.is_settled = false;
         entry.tally.take()
     }
 
-    pub(super) fn note_failure(&mut self, number: u64) {
-        self.last_failed = self.last_failed.max(Some(number));
-    }
-
-    /// Returns whether a registration has failed since the broker's last accepted one.
-    pub(super) fn has_gap(&self, broker: &BrokerKey) -> bool {
-        self.last_failed > self.get(broker).map(|claim| claim.number)
-    }
-
     /// Notes the arrival of a topic change that does not say which broker sent it.
     pub(super) fn unsettle(&mut self) {
-        for entry in self.entries.values_mut() {
+        for entry in self.0.values_mut() {
             entry.claim.is_settled = false;
         }
     }
@@ -86,24 +73,24 @@ impl Claims {
             tally: tally.filter(|_| claim.number == latest),
             latest,
         };
-        if let Some(last) = self.entries.get_mut(broker) {
+        if let Some(last) = self.0.get_mut(broker) {
             if last.claim.number < claim.number {
                 *last = entry(last.latest);
             }
-        } else if self.entries.len() < BROKERS_PER_CONNECTION_MAX {
-            self.entries.insert(broker.clone(), entry(last_write));
+        } else if self.0.len() < BROKERS_PER_CONNECTION_MAX {
+            self.0.insert(broker.clone(), entry(last_write));
         }
     }
 
     /// Notes that the registration with this number is answered as late. What the broker sends after that is current,
     /// even with a lower state version: a successor can copy its predecessor's.
     pub(super) fn answer_late(&mut self, broker: &BrokerKey, number: u64) {
-        if let Some(entry) = self.entries.get_mut(broker).filter(|entry| entry.claim.number < number) {
+        if let Some(entry) = self.0.get_mut(broker).filter(|entry| entry.claim.number < number) {
             entry.claim.state_version = None;
         }
     }
 
     pub(super) fn forget(&mut self, broker: &BrokerKey) {
-        self.entries.remove(broker);
+        self.0.remove(broker);
     }
 }

@@ -58,9 +58,7 @@ impl PendingRegistration {
         let Conclusion { findings, tally, .. } = std::mem::take(&mut self.conclusion);
         // A broker sends the same bytes twice in a row only with all of its topics.
         let is_whole = findings.lists_all || self.sender.claim(key).is_some_and(|last| last.digest == digest);
-        // What failed may have been the first part of this round, with topics that the table has never had.
-        let has_gap = self.sender.session.claims().has_gap(key);
-        let is_settled = (is_whole && !has_gap && !findings.leave_doubt() && !self.has_restored_topic)
+        let is_settled = (is_whole && !findings.leave_doubt() && !self.has_restored_topic)
             || (Bug::SecondTableIsIgnored.is_on() && findings.mismatch.is_some() && self.was_settled);
         let state_version = Some(live.data_version.state_version);
         let claim =
@@ -116,9 +114,6 @@ impl PendingRegistration {
         self.registrar.proposer.record_answer(&self.sender);
         if self.conclusion.is_late && !self.sender.is_oneway {
             self.sender.session.claims().answer_late(self.received.key(), self.sender.number);
-        }
-        if reply.code != result::SUCCESS {
-            self.sender.session.claims().note_failure(self.sender.number);
         }
         let unknown = self.unknown.filter(|_| reply.code != result::SUCCESS);
         Progress::Done(unknown.map_or(reply, |error| replies::of_failed_write(&error)))

@@ -19,6 +19,7 @@ mod deliberate_bugs;
 mod dice;
 mod disk;
 mod elections;
+mod failures;
 mod faults;
 mod host;
 mod identity;
@@ -38,6 +39,7 @@ mod world;
 
 use controlled::has_controller;
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Mutex, Once};
 use std::time::{Duration, Instant};
@@ -95,7 +97,7 @@ fn run(seed: u64, verbose: bool, bug: Option<Bug>) -> Result<Outcome, String> {
 fn run_all(seeds: impl Iterator<Item = u64> + Send, verbose: bool) -> Vec<Outcome> {
     let seeds = Mutex::new(seeds);
     let next = || seeds.lock().unwrap().next();
-    let failed = Mutex::new(Vec::new());
+    let failed = Mutex::new(BTreeMap::new());
     let done = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
         for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
@@ -105,7 +107,7 @@ fn run_all(seeds: impl Iterator<Item = u64> + Send, verbose: bool) -> Vec<Outcom
                         Ok(outcome) => done.lock().unwrap().push(outcome),
                         Err(error) => {
                             println!("seed {seed} failed: {error}\nreplay it with `make sim SEED={seed}`");
-                            failed.lock().unwrap().push(seed);
+                            failed.lock().unwrap().insert(seed, error);
                         }
                     }
                 }
@@ -113,11 +115,8 @@ fn run_all(seeds: impl Iterator<Item = u64> + Send, verbose: bool) -> Vec<Outcom
         }
     });
     let (failed, done) = (failed.into_inner().unwrap(), done.into_inner().unwrap());
-    assert!(
-        failed.is_empty(),
-        "{} seeds passed and {failed:?} failed; add those to tests/sim/seeds.txt with their fix",
-        done.len()
-    );
+    let summary = failures::summary(done.len(), &failed);
+    assert!(failed.is_empty(), "{summary}; add the failed ones to tests/sim/seeds.txt with their fix");
     done
 }
 

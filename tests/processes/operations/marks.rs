@@ -257,12 +257,13 @@ fn brokers_with_a_copied_configuration_are_marked() {
             Broker::master(&node, name, address, &["orders"]),
         ];
         assert!(!attempt(&node, "status").stdout.contains("conflict"), "a move or a rename");
-        for _ in 0..4 {
+        until("they have registered often enough", || {
             for (broker, version) in brokers.iter_mut().zip([10, 20]) {
                 broker.data_version = version;
                 broker.register(&["orders"]);
             }
-        }
+            attempt(&node, "status").stdout.contains(expected)
+        });
         assert_marked(&node, name, "orders", "conflict", "conflict");
         assert!(attempt(&node, "status").line("  broker-a: conflict").contains(expected));
         assert!(attempt(&node, "brokers").stderr.contains(expected));

@@ -8,6 +8,7 @@
 //! In any case, a dead broker is removed when its lease expires ([`lease_model`](crate::lease_model)).
 //! Successive leaders share one time budget for that removal, which runs only while they have a majority.
 
+use crate::failures::missed_bound;
 use crate::host::Moment;
 use crate::lease_model::LeaseModel;
 use crate::network::{HostId, Network};
@@ -132,10 +133,10 @@ impl Observations {
         let overdue: Vec<BrokerKey> = dead.leases.expired().filter(in_table).cloned().collect();
         dead.step(interval, overdue.into_iter());
         if let Some((key, over)) = dead.overdue.iter().find(|(_, over)| **over > MARGIN + dead.extra_time) {
-            let text = format!(
+            let text = missed_bound(format!(
                 "{} is dead ({:?}) and its lease has expired; leaders (currently node {leader}) have not removed it for {over:?}",
                 key.address, dead.deaths[key]
-            );
+            ));
             self.record_verdict(Err(text));
         }
     }
@@ -146,10 +147,10 @@ impl Observations {
             if let Some(bound) = self.dead.bound(death, decider.knows_since).filter(|bound| now > *bound)
                 && let Some(node) = decider.nodes.iter().find(|node| self.has(**node, key))
             {
-                let text = format!(
+                let text = missed_bound(format!(
                     "{} is dead ({death:?}) and should have been removed by {bound:?}, but node {node} still has it at {now:?}: {decider:?}",
                     key.address
-                );
+                ));
                 self.record_verdict(Err(text));
                 return;
             }

@@ -5,6 +5,7 @@
 //! In the absence of faults, the latest change to each group is announced promptly, by the leader that
 //! applies it or by the next one.
 
+use crate::failures::missed_bound;
 use crate::host::Moment;
 use raft::{AppliedEntry, NodeId};
 use raft_namesrv::min_broker_id::MinBrokerIdNotice;
@@ -131,9 +132,9 @@ impl Notices {
         let due = |(at, ..): &(Moment, Position, i64)| *at >= calm && now > *at + ISSUED_WITHIN + extra_time;
         for (broker, (at, position, min_id)) in self.changed.extract_if(.., |_, changed| due(changed)) {
             if !self.issued.iter().any(|(_, _, due, id)| (due, id) == (&position, &min_id)) {
-                return Err(format!(
+                return Err(missed_bound(format!(
                     "no notice that {min_id} became the lowest id of {broker} at {at:?} ({position:?})"
-                ));
+                )));
             }
             self.due += 1;
         }

@@ -2,6 +2,7 @@
 //! bound, even if its other replicas stay dead. A fence interrupts that, and must itself end (`failover.rs`).
 
 use crate::controlled::{State, View};
+use crate::failures::missed_bound;
 use crate::host::Moment;
 use std::collections::BTreeMap;
 use std::sync::MutexGuard;
@@ -38,7 +39,9 @@ impl Writable {
         if !can_work {
             *excused_at = now;
         } else if now > *excused_at + ACKNOWLEDGES_WITHIN + extra_time {
-            return Err(format!("{group} could work, but has acknowledged nothing since {excused_at:?}"));
+            return Err(missed_bound(format!(
+                "{group} could work, but has acknowledged nothing since {excused_at:?}"
+            )));
         }
         Ok(())
     }

@@ -4,6 +4,7 @@
 use super::World;
 use super::maintenance::SETTLES_WITHIN;
 use crate::brokers::Broker;
+use crate::failures::missed_bound;
 use crate::host::{Moment, STEP};
 use crate::roster::Roster;
 use raft::Timing;
@@ -57,11 +58,11 @@ impl World {
         let mut observed = self.record.lock();
         observed.occurred("distant nodes");
         if let Some(sent) = observed.last_failed_write.filter(|sent| *sent >= began) {
-            return Err(format!("distant nodes failed a write of {sent:?}"));
+            return Err(missed_bound(format!("distant nodes failed a write of {sent:?}")));
         }
         match observed.failed_registrations.iter().find(|(sent, ..)| *sent >= began) {
             Some((sent, node, remark)) => {
-                Err(format!("distant node {node} failed a registration of {sent:?}: {remark}"))
+                Err(missed_bound(format!("distant node {node} failed a registration of {sent:?}: {remark}")))
             }
             None => Ok(()),
         }
@@ -80,7 +81,9 @@ impl World {
         self.network.lock().conditions.lost_permille = lost_permille;
         self.nodes.iter().for_each(|node| node.disk.set_steady(false));
         if self.highest_term() != term {
-            return Err(format!("distant nodes held an election after {began:?}, without a fault"));
+            return Err(missed_bound(format!(
+                "distant nodes held an election after {began:?}, without a fault"
+            )));
         }
         Ok(began)
     }

@@ -3,6 +3,7 @@
 use super::{LEADER_WARMUP, World};
 use crate::controlled::View;
 use crate::dice::Dice;
+use crate::failures::missed_bound;
 use crate::invariants::{failover, writable};
 use raft_namesrv::test_kit;
 use std::time::Duration;
@@ -104,7 +105,9 @@ impl World {
             let all_protected = self.groups.current().all(|replica| is_protected(&replica.shared.address));
             match failover::check_settled(&self.groups, &self.nodes) {
                 Err(missing) if self.now > latest => {
-                    return Err(format!("the groups did not settle {when} within {within:?}: {missing}"));
+                    return Err(missed_bound(format!(
+                        "the groups did not settle {when} within {within:?}: {missing}"
+                    )));
                 }
                 // Slow disks can keep disturbing the cluster.
                 Ok(()) if all_protected || self.now > latest => return Ok(()),
@@ -185,7 +188,7 @@ impl World {
                 return Ok(());
             }
             if self.now > latest {
-                return Err(format!("the master of {group} was not replaced within {limit:?}"));
+                return Err(missed_bound(format!("the master of {group} was not replaced within {limit:?}")));
             }
             self.step()?;
         }

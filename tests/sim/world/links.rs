@@ -3,6 +3,7 @@
 use super::World;
 use super::maintenance::SETTLES_WITHIN;
 use crate::dice::Dice;
+use crate::failures::missed_bound;
 use crate::network::Filter;
 use raft::{AlertKey, NodeId};
 use std::time::Duration;
@@ -20,7 +21,9 @@ impl World {
         others.iter().for_each(|other| self.network.filter(*other, leader, filter));
         while self.leader() == leader || !others.iter().all(|other| self.reports_link(*other, leader)) {
             if self.now > deadline {
-                return Err(format!("node {leader} still leads, or its links are not reported: {filter:?}"));
+                return Err(missed_bound(format!(
+                    "node {leader} still leads, or its links are not reported: {filter:?}"
+                )));
             }
             self.calm(POLL_INTERVAL)?;
         }

@@ -3,6 +3,7 @@
 use super::World;
 use crate::dice::Dice;
 use crate::disk::SLOW_WRITE_MAX;
+use crate::failures::missed_bound;
 use crate::network::{HostId, client_address};
 use raft::NodeId;
 use std::sync::Arc;
@@ -40,7 +41,9 @@ impl World {
                 return Err(format!("node {leader} stopped and left the drained node {drained} to lead"));
             }
             if self.now > end {
-                return Err(format!("node {leader} did not hand over and stop in {STOPS_WITHIN:?}"));
+                return Err(missed_bound(format!(
+                    "node {leader} did not hand over and stop in {STOPS_WITHIN:?}"
+                )));
             }
             has_handed_over |= self.leaders().any(|node| followers.contains(&node));
             self.step()?;

@@ -1,6 +1,7 @@
 //! Machines that join and leave a run.
 
 use super::World;
+use crate::failures::missed_bound;
 use crate::node::SimNode;
 use crate::runbooks::Runbook;
 use raft::NodeId;
@@ -42,7 +43,7 @@ impl World {
         let latest = self.now + DONE_WITHIN + 4 * self.extra_time;
         while let Some(step) = runbook.pending() {
             if self.now > latest {
-                return Err(format!("the operator is stuck at {step}"));
+                return Err(missed_bound(format!("the operator is stuck at {step}")));
             }
             runbook.step(self);
             self.step()?;

@@ -6,6 +6,7 @@ use super::{GUARD_WINDOW, HANGING_BROKER, Outcome, VANISHING_BROKER, World};
 use crate::brokers::Broker;
 use crate::controlled::{ReplicaFaults, has_controller};
 use crate::dice::Dice;
+use crate::failures::missed_bound;
 use crate::faults::Faults;
 use crate::invariants::dead_leave::{DeathKind, SETTLE_TIME};
 use crate::invariants::one_process::ALERT_DURATION;
@@ -367,7 +368,9 @@ impl World {
         let latest = died + DIED_TOGETHER_WITHIN + self.record.lock().dead.extra_time;
         while self.others(leader).any(|node| closed.iter().any(|key| self.record.lock().has(node, key))) {
             if self.now > latest {
-                return Err(format!("{closed:?} died with the leader at {died:?} but is still registered"));
+                return Err(missed_bound(format!(
+                    "{closed:?} died with the leader at {died:?} but is still registered"
+                )));
             }
             self.step()?;
         }
@@ -430,7 +433,7 @@ impl World {
             match check(self) {
                 Ok(()) => return Ok(()),
                 Err(missing) if self.now > begin + within => {
-                    return Err(format!("no progress {when} within {within:?}: {missing}"));
+                    return Err(missed_bound(format!("no progress {when} within {within:?}: {missing}")));
                 }
                 Err(_) => {}
             }

@@ -2,6 +2,7 @@
 
 use super::World;
 use crate::dice::Dice;
+use crate::failures::missed_bound;
 use crate::invariants::quiet::Causes;
 use crate::invariants::topics;
 use crate::wall_clock::SKEW_MAX_MS;
@@ -93,7 +94,7 @@ impl World {
             match self.find_noise(&causes, silent_for)? {
                 None => return Ok(()),
                 Some(noise) if self.now > latest => {
-                    return Err(format!("the cluster is not quiet within {within:?}: {noise}"));
+                    return Err(missed_bound(format!("the cluster is not quiet within {within:?}: {noise}")));
                 }
                 Some(_) => self.calm(POLL_INTERVAL)?,
             }

@@ -3,6 +3,7 @@
 use super::World;
 use super::maintenance::SETTLES_WITHIN;
 use crate::brokers::Broker;
+use crate::failures::missed_bound;
 use std::time::Duration;
 
 /// Shorter than the brokers' timeouts.
@@ -32,9 +33,9 @@ impl World {
         observed.occurred("topic changes under a hung leader");
         let mut failures = observed.failed_registrations.iter();
         match failures.find(|(sent, node, _)| *sent >= began && *node != leader) {
-            Some((sent, node, remark)) => Err(format!(
+            Some((sent, node, remark)) => Err(missed_bound(format!(
                 "node {node} has a working majority, but failed a registration of {sent:?}: {remark}"
-            )),
+            ))),
             None => Ok(()),
         }
     }

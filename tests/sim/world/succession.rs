@@ -3,6 +3,7 @@
 use super::World;
 use super::maintenance::SETTLES_WITHIN;
 use crate::dice::Dice;
+use crate::failures::missed_bound;
 use crate::network::Conditions;
 use std::time::Duration;
 
@@ -31,7 +32,9 @@ impl World {
         self.node(leader).kill();
         self.calm(REPLACED_WITHIN)?;
         if self.leaders().next().is_none() || !self.put(self.leader(), "succession", "done")? {
-            return Err(format!("node {leader} was killed, and not replaced within {REPLACED_WITHIN:?}"));
+            return Err(missed_bound(format!(
+                "node {leader} was killed, and not replaced within {REPLACED_WITHIN:?}"
+            )));
         }
         self.record.occurred("early election");
         let now = self.now;

@@ -12,6 +12,8 @@ use tokio::time::Instant;
 
 /// A delayed copy or a repair makes that happen once for a body.
 const REPEATS_NEEDED: u32 = 3;
+/// Delayed copies arrive together, while a running broker repeats itself only every 10 to 60 s.
+const REPEATS_APART: Duration = Duration::from_secs(3);
 const BODIES_MAX: usize = 1024;
 const ENDED_AFTER: Duration = Duration::from_millis(CONFLICT_ENDED_AFTER_MS);
 
@@ -27,6 +29,7 @@ struct Repeats {
     request: RequestId,
     host: IpAddr,
     count: u32,
+    /// When the last one that counted arrived.
     last: Instant,
 }
 
@@ -35,9 +38,11 @@ impl Twins {
     pub(super) fn note(&self, broker: &BrokerKey, digest: u128, host: IpAddr, request: RequestId) {
         let (mut bodies, last, key) = (self.0.lock(), Instant::now(), (broker.clone(), digest));
         bodies.retain(|_, repeats| last < repeats.last + ENDED_AFTER);
-        let count = bodies
-            .remove(&key)
-            .map_or(1, |seen| seen.count.saturating_add(u32::from(seen.request != request)));
+        let seen = bodies.get(&key);
+        if seen.is_some_and(|seen| seen.request == request || last < seen.last + REPEATS_APART) {
+            return;
+        }
+        let count = bodies.remove(&key).map_or(1, |seen| seen.count.saturating_add(1));
         if bodies.len() < BODIES_MAX {
             bodies.insert(key, Repeats { request, host, count, last });
         }
@@ -67,9 +72,17 @@ mod tests {
         let host = |n: u8| IpAddr::from([10, 0, 0, n]);
         (0..9).for_each(|digest| twins.note(&broker, digest, host(1), (SessionId(1), 0)));
         assert!(twins.current().is_empty(), "a busy broker has delayed copies");
-        (0..3).for_each(|_| twins.note(&broker, 55, host(1), (SessionId(1), 1)));
+        for _ in 0..3 {
+            twins.note(&broker, 55, host(1), (SessionId(1), 1));
+            tokio::time::advance(REPEATS_APART).await;
+        }
         assert!(twins.current().is_empty(), "one delayed copy is compared several times");
-        (0..3).for_each(|number| twins.note(&broker, 77, host(2), (SessionId(2), number)));
+        (2..9).for_each(|number| twins.note(&broker, 66, host(1), (SessionId(1), number)));
+        assert!(twins.current().is_empty(), "several delayed copies arrive together");
+        for number in 0..3 {
+            twins.note(&broker, 77, host(2), (SessionId(2), number));
+            tokio::time::advance(REPEATS_APART).await;
+        }
         assert_eq!(twins.current()[&broker], [host(1), host(2)].into());
         tokio::time::advance(ENDED_AFTER).await;
         assert!(twins.current().is_empty());

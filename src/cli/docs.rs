@@ -27,6 +27,7 @@ const PAGES: &[Page] = pages![
     "cluster-test.md",
     "compatibility.md",
     "configuration.md",
+    "controller-losses.md",
     "controller.md",
     "deployment.md",
     "design/README.md",

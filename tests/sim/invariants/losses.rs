@@ -30,8 +30,7 @@ pub(crate) const ROWS: [(Loss, &str); 10] = [
 
 #[test]
 fn every_excused_loss_is_in_the_manual() {
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/controller.md")).unwrap();
-    let table = page.split_once("### Remaining losses").unwrap().1.split("\n#").next().unwrap();
+    let table = include_str!("../../../docs/controller-losses.md");
     for (loss, words) in ROWS {
         assert!(table.contains(words), "{loss:?} has no row");
     }

@@ -49,12 +49,10 @@ struct Container<'a> {
 impl Container<'_> {
     /// Returns the usual directory, and the one to use. They differ only so that a node finds its data again.
     fn choose(&self, configured: &Path, is_default_command: bool) -> (PathBuf, PathBuf) {
-        let is_default = configured.strip_prefix(".").unwrap_or(configured) == Path::new(DEFAULT);
-        let usual = match (is_default, is_default_command) {
-            (true, true) => self.volume.to_owned(),
-            (true, false) => self.find(configured).unwrap_or_else(|| self.volume.to_owned()),
-            (false, _) => self.find(configured).unwrap_or_else(|| configured.to_owned()),
-        };
+        let is_link = configured == Path::new(VOLUME_LINK);
+        let is_default = is_link || configured.strip_prefix(".").unwrap_or(configured) == Path::new(DEFAULT);
+        let found = if is_link { None } else { self.find(configured) };
+        let usual = found.unwrap_or_else(|| if is_default { self.volume } else { configured }.to_owned());
         // Up to 0.1.3, the default command used the volume whatever the settings said.
         let mut places: Vec<PathBuf> =
             is_default_command.then(|| self.volume.to_owned()).into_iter().collect();
@@ -145,12 +143,13 @@ mod tests {
     fn default_command_uses_the_named_directory_unless_the_volume_holds_a_node() {
         let cases = [
             ("/own", "/", "/own", "", "/own"),
+            ("data", "/", "/data", "", "/data"),
             ("/own", "/", "/own", "/data", "/own"),
             ("/own", "/", "/own", "/volume", "/volume"),
             ("/own", "/", "/own", "/own /volume", "/volume"),
-            ("data", "/", "/data", "", "/volume"),
-            ("data", "/", "/data", "/data", "/data"),
-            ("data", "/", "/data", "/data /volume", "/volume"),
+            (VOLUME_LINK, "/", "/data", "", "/volume"),
+            (VOLUME_LINK, "/", "/data", "/data", "/data"),
+            (VOLUME_LINK, "/", "/data", "/data /volume", "/volume"),
         ];
         assert_choices(true, &cases);
     }

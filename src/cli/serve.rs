@@ -101,14 +101,10 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     serve(args).await.map_err(|failure| Failure { log_format, ..failure })
 }
 
-async fn serve(mut args: Args) -> Result<(), Failure> {
+async fn serve(args: Args) -> Result<(), Failure> {
     let print = args.print;
     let log_format = args.log_format;
-    let is_default_command = args.data.as_deref() == Some(Path::new(image::VOLUME_LINK));
-    if is_default_command {
-        // That flag is the image's, and has hidden the user's variable.
-        args.data = std::env::var_os(DATA_VARIABLE).filter(|value| !value.is_empty()).map(PathBuf::from);
-    }
+    let is_default_command = args.is_default_of_image();
     let (mut config, variables) = args.config()?;
     // `dev` and `chaos` know where their nodes' files are.
     if !super::child::is_child() {
@@ -219,12 +215,21 @@ impl Args {
         take_java_options(&mut file, self.is_drop_in);
         let variables = take_environment(&mut file, std::env::vars_os()).map_err(Failure::refused)?;
         self.put_properties(&mut file)?;
+        if self.is_default_of_image() {
+            // That flag is not the user's, so it yields to the variable that it has hidden, and to the settings.
+            let variable = std::env::var_os(DATA_VARIABLE).filter(|value| !value.is_empty());
+            self.data = variable.map(PathBuf::from).or(self.data.filter(|_| !file.has("dataDirectory")));
+        }
         let is_drop_in = self.is_drop_in;
         let warnings = std::mem::take(&mut self.warnings);
         let mut config = Config::new(self.flags()?, file).map_err(Failure::refused)?;
         config.warnings.extend(warnings);
         config.warn_of_java_kv_file(is_drop_in);
         Ok((config, variables))
+    }
+
+    fn is_default_of_image(&self) -> bool {
+        self.data.as_deref() == Some(Path::new(image::VOLUME_LINK))
     }
 
     fn put_properties(&self, file: &mut PropertiesFile) -> Result<(), Failure> {

@@ -41,7 +41,8 @@ impl Claims {
         self.heard(seen).or(is_presumed.then_some(Claim::Master))
     }
 
-    fn heard(&self, seen: &Observed<'_>) -> Option<Claim> {
+    /// Returns only what a registration has shown.
+    pub(in crate::controller) fn heard(&self, seen: &Observed<'_>) -> Option<Claim> {
         self.0
             .get(seen.broker)
             .filter(|(epoch, _)| *epoch == seen.group.master_epoch)

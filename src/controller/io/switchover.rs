@@ -228,7 +228,9 @@ impl Controller {
         let needed = self.master_settings(brokers, broker).await.map_or(1, |master| master.needed_in_sync);
         let serves = |table: &RouteInfo| {
             let survey = Survey::default();
-            let seen = self.observe(table, broker, &survey);
+            let mut seen = self.observe(table, broker, &survey);
+            // The election was a moment ago, even if a clock that has been corrected since says otherwise.
+            seen.claim = self.troubles.lock().claims.heard(&seen);
             (seen.has_taken_role(seen.group.master?) && seen.group.sync_state_set.len() >= needed)
                 .then_some(())
         };

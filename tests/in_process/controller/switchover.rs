@@ -1,8 +1,9 @@
 //! A switchover to a replica that is behind, and the election that follows a switchover.
 
 use super::broker::{Replica, ask};
-use super::{cluster, group, set, state, until_master};
+use super::{NAME, cluster, group, set, state, until_master};
 use crate::nodes::Node;
+use raft_namesrv::test_kit;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -35,6 +36,25 @@ async fn unclean_elections_allow_a_winner_that_is_behind() {
     master.update(|me| me.max_offset = 500).await;
     assert_eq!(set(&nodes[0], "enableElectUncleanMaster=true").await.code, 0);
     assert_eq!(ask(nodes[0].address(), &slave.identity().designate()).await.code, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn winner_that_stays_a_slave_fails_the_switchover_although_the_clock_jumps() {
+    let nodes = cluster(1).await;
+    let [master, slave] = group(&nodes).await;
+    let brokers = async {
+        while state(&nodes[0]).await.set_epoch < 3 {
+            sleep(Duration::from_millis(100)).await;
+        }
+        master.ask(&master.identity().alter_set(1, &[1, 2], 3)).await;
+        until_master(&nodes[0], Some(2)).await;
+        nodes[0].advance_wall_clock(200_000);
+        master.take_role().await;
+        slave.sync(&[1, 2]).await;
+    };
+    let name = NAME.into();
+    let (result, ()) = tokio::join!(test_kit::elect(&nodes[0].running, &name, Some(2), false), brokers);
+    assert!(result.as_ref().is_err_and(|why| why.contains("does not accept messages")), "{result:?}");
 }
 
 /// Replica 2 takes over, and replica 1 steps down late. Returns when the set has grown again.

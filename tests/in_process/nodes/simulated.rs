@@ -14,10 +14,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use storage::checks::memory_log::MemoryLog;
 use storage::checks::seeded_runtime::SeededRuntime;
+use storage::runtime::Runtime;
 use storage::snapshots::MemorySnapshots;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
@@ -63,7 +65,7 @@ pub(crate) async fn distant_cluster(
             log: Arc::default(),
             snapshots: MemorySnapshots::new(),
             directory: Arc::default(),
-            runtime: Arc::new(SeededRuntime::new(id.into())),
+            runtime: Arc::new(Clock { seeded: SeededRuntime::new(id.into()), ahead_ms: AtomicU64::new(0) }),
             unplugged: CancellationToken::new(),
         };
         started.push(host.start(config, client_port()).await);
@@ -80,6 +82,29 @@ fn peer_address(id: u16) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], id))
 }
 
+/// A node's runtime, with a wall clock that a test can move.
+struct Clock {
+    seeded: SeededRuntime,
+    ahead_ms: AtomicU64,
+}
+
+impl Runtime for Clock {
+    fn unix_ms(&self) -> u64 {
+        self.seeded.unix_ms() + self.ahead_ms.load(Ordering::Relaxed)
+    }
+
+    fn random_u64(&self) -> u64 {
+        self.seeded.random_u64()
+    }
+}
+
+impl Node {
+    pub(crate) fn advance_wall_clock(&self, ms: u64) {
+        let super::Host::Simulated(host) = &self.host else { panic!("the node has the system's clock") };
+        host.runtime.ahead_ms.fetch_add(ms, Ordering::Relaxed);
+    }
+}
+
 /// The state that survives a node's restarts.
 pub(super) struct Host {
     ports: Arc<Ports>,
@@ -88,7 +113,7 @@ pub(super) struct Host {
     pub(super) log: Arc<MemoryLog>,
     snapshots: MemorySnapshots,
     directory: Arc<MemoryDirectory>,
-    runtime: Arc<SeededRuntime>,
+    runtime: Arc<Clock>,
     /// Closes the peer connections opened since the last boot.
     pub(super) unplugged: CancellationToken,
 }

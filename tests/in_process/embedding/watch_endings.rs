@@ -114,6 +114,7 @@ async fn survives_a_reader_that_pauses(watch: Kind) {
         tokio::task::yield_now().await;
     }
     // Longer than a client tries to connect. Nothing of this runtime runs meanwhile.
+    #[allow(clippy::disallowed_methods, reason = "the pause is the fault")]
     std::thread::sleep(Duration::from_secs(16));
     put(&Client::new(node.address()).unwrap(), "later").await;
     for watch in &mut watches {

@@ -92,3 +92,7 @@ impl Access {
         self.ended().await.err().unwrap_or(Error::Stopped)
     }
 }
+
+pub(super) fn is_removed(running: &RunningNode) -> bool {
+    running.node.state().borrow().phase == raft::Phase::Removed
+}

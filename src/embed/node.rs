@@ -1,9 +1,8 @@
 //! A handle to an embedded node.
 
-use super::access::Access;
+use super::access::{Access, is_removed};
 use super::threads::{Resources, Threads};
 use super::{Error, Route, Watch};
-use crate::node::RunningNode;
 use crate::node::status::{Readiness, StatusView};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request, result};
@@ -177,10 +176,6 @@ impl Node {
         self.threads.stop();
         self.access.ended().await
     }
-}
-
-pub(super) fn is_removed(running: &RunningNode) -> bool {
-    running.node.state().borrow().phase == raft::Phase::Removed
 }
 
 impl fmt::Debug for Node {

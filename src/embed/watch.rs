@@ -1,8 +1,7 @@
 //! The stream of changes. It reads the replicated history, so it keeps no queue, and a slow reader just falls
 //! behind.
 
-use super::access::Access;
-use super::node::is_removed;
+use super::access::{Access, is_removed};
 use super::{Changes, Error};
 use crate::admin::watch::{Feed, catch_up, check_current};
 use crate::node::RunningNode;

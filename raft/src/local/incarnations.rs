@@ -197,6 +197,11 @@ impl Incarnations {
         known.map(|known| known.ended.clone())
     }
 
+    /// The ID of a member's known process.
+    pub(crate) fn process_of(&self, node_id: u64) -> Option<u64> {
+        self.lock().get(&node_id).map(|known| known.incarnation.process)
+    }
+
     /// Accepts or refuses a member's new process. `listening` holds the processes that currently respond at
     /// the member's addresses. Returns the token that closes the process's connections.
     pub(crate) fn accept(

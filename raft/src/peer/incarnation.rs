@@ -214,9 +214,14 @@ async fn check(
     if let Some(ended) = local.incarnations.known(&claim) {
         return Ok(Ok(PeerProcess { id, ended }));
     }
+    let before = local.incarnations.process_of(claim.node_id);
     let listening = probe_addresses(connector, &claim, location).await;
     if has_hung_up(&mut conn.stream) {
         return Err(broken("the peer closed the connection"));
+    }
+    // A process can also end without hanging up, as in a power cut. One that is alive connects again.
+    if ![before, id].contains(&local.incarnations.process_of(claim.node_id)) {
+        return Err(broken("another process of the peer's node connected during the handshake"));
     }
     Ok(match local.incarnations.accept(&claim, &listening) {
         Ok(ended) => {

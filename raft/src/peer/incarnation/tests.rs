@@ -69,6 +69,8 @@ fn directory(starts: u64) -> Arc<MemoryDirectory> {
 struct Hosts {
     names: BTreeMap<&'static str, Vec<&'static str>>,
     processes: Mutex<BTreeMap<&'static str, Connector>>,
+    /// How long the next connection to an address waits, as for a host that is down.
+    delays: Mutex<BTreeMap<&'static str, Duration>>,
 }
 
 impl PeerNetwork for Hosts {
@@ -79,8 +81,12 @@ impl PeerNetwork for Hosts {
     }
 
     fn connect<'a>(&'a self, address: &'a str) -> NetworkFuture<'a, BoxedStream> {
-        let process = self.processes.lock().unwrap().get(address).cloned();
+        let delay = self.delays.lock().unwrap().remove(address);
         Box::pin(async move {
+            if let Some(delay) = delay {
+                tokio::time::sleep(delay).await;
+            }
+            let process = self.processes.lock().unwrap().get(address).cloned();
             let process = process.ok_or(io::ErrorKind::ConnectionRefused)?;
             let (near, far) = tokio::io::duplex(4096);
             tokio::spawn(async move {
@@ -267,6 +273,31 @@ async fn killed_process_is_not_mistaken_for_a_duplicate() {
     let (taken, ()) = tokio::join!(callers::shake_hands(&first, Box::new(far), "10.0.0.2:40000"), last_words);
     assert!(taken.is_none());
     assert_eq!(alerts(&first), "");
+}
+
+/// A process that loses power closes no connection, so it seems to wait for its verdict.
+#[tokio::test(start_paused = true)]
+async fn process_that_is_replaced_during_its_check_is_refused_only_if_it_returns() {
+    // The probe reaches the successor, or nobody.
+    for delay in [PROBE_TIMEOUT / 2, PROBE_TIMEOUT * 2] {
+        let hosts = hosts(&["node:2"]);
+        let first = process(1, &directory(3), &hosts);
+        let (former, node) = (process(2, &directory(5), &hosts), process(2, &directory(6), &hosts));
+        hosts.processes.lock().unwrap().insert("node:1", first.clone());
+        hosts.delays.lock().unwrap().insert("node:2", delay);
+        let restart = async {
+            until("the probe has begun", || hosts.delays.lock().unwrap().is_empty()).await;
+            hosts.processes.lock().unwrap().insert("node:2", node.clone());
+            assert_eq!(call(&node, 1).await, Ok(own(&first)));
+        };
+        let (called, ()) = tokio::join!(call(&former, 1), restart);
+        called.unwrap_err();
+        assert_eq!(alerts(&first), "");
+        // If it is alive after all, it is a copy.
+        call(&former, 1).await.unwrap_err();
+        assert_eq!(fence_reason(&former), Some(Outdated::RunsTwice));
+        assert!(alerts(&first).contains("two processes claim to be node 2"), "{}", alerts(&first));
+    }
 }
 
 const SESSION: Session = Session::of([7; 32]);

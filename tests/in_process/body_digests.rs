@@ -43,6 +43,25 @@ async fn only_the_leader_parses_a_change_sent_to_all_nodes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_the_leader_parses_new_bytes_that_bring_no_entry() {
+    let (nodes, mut clients) = cluster().await;
+    let mut broker = Broker::new("b", 300);
+    for client in &mut clients {
+        client.done(&broker.register()).await;
+    }
+    nodes::until("one node parses the reordered topics", async || {
+        let parsed = parsed_by(&nodes);
+        broker.topics.rotate_left(1);
+        let reordered = broker.register();
+        join_all(clients.iter_mut().map(async |client| client.done(&reordered).await)).await;
+        parsed_by(&nodes) == parsed + 1
+    })
+    .await;
+    let differences = nodes.iter().map(|node| node.running.service.registrations.differences.get());
+    assert_eq!(differences.sum::<u64>(), 1, "only the first registration is a change");
+}
+
+#[tokio::test(start_paused = true)]
 async fn body_registered_at_a_follower_is_cached_until_the_table_changes() {
     let (nodes, mut clients) = cluster().await;
     let broker = Broker::new("b", 300);

@@ -1,7 +1,8 @@
-//! Asks the leader about a body digest, so that a large body is parsed once per cluster rather than once per
+//! Learns from the leader what a body means, so that a large body is parsed once per cluster rather than once per
 //! node.
 //!
-//! A broker sends the same bytes to all nodes. Whether a body is a no-op at a group version depends only on
+//! A broker sends the same bytes to all nodes. If they change the table, the leader's entry brings their digest, so
+//! a follower first waits for that. Otherwise it asks. Whether a body is a no-op at a group version depends only on
 //! the log, so one node's finding holds on all nodes, even after a leader change. A node that gets no answer
 //! parses the body itself.
 
@@ -18,8 +19,10 @@ use storage::route_info::BrokerKey;
 use storage::{Position, format};
 use tokio::time::{Instant, sleep, timeout};
 
-/// How long the leader waits for its own copy of a body, and how often it polls a body in progress.
-const COPY_WAIT: Duration = Duration::from_millis(10);
+/// How long a follower waits for the leader to receive and commit its own copy of a body.
+const ENTRY_WAIT: Duration = Duration::from_millis(10);
+/// How often the leader polls a body in progress. One that changes nothing ends without an entry.
+const POLL_EVERY: Duration = Duration::from_millis(10);
 /// The maximum time that the leader holds a query. The follower then asks again, if the leader is unchanged.
 const HOLD_MAX: Duration = Duration::from_millis(100);
 /// The timeout for one query. Waiting longer for the leader would save no time.
@@ -86,12 +89,29 @@ async fn hold(node: &Node, cache: &DigestCache, DigestQuery { digest, broker }: 
             return DigestStatus::Unchanged(version);
         }
         drop(table);
-        match (in_progress, asked.elapsed()) {
-            (true, held) if held >= HOLD_MAX => return DigestStatus::InProgress,
-            (false, held) if held >= COPY_WAIT => return DigestStatus::Unknown,
-            _ => drop(timeout(COPY_WAIT, applied.changed()).await),
+        if !in_progress {
+            return DigestStatus::Unknown;
         }
+        if asked.elapsed() >= HOLD_MAX {
+            return DigestStatus::InProgress;
+        }
+        let _ = timeout(POLL_EVERY, applied.changed()).await;
     }
+}
+
+/// On a follower, waits briefly for an entry after which `known_at` returns a group version.
+pub(super) async fn await_entry(node: &Node, known_at: impl Fn() -> Option<Position>) -> Option<Position> {
+    node.other_leader()?;
+    let mut applied = node.applied();
+    let known = async {
+        loop {
+            if let Some(version) = known_at() {
+                return Some(version);
+            }
+            applied.changed().await.ok()?;
+        }
+    };
+    timeout(ENTRY_WAIT, known).await.ok()?
 }
 
 /// Returns a group version at which the body is a no-op, if another node is the leader and finds one before

@@ -22,7 +22,7 @@
 //!
 //! `decision` picks each step, and `pending` executes it. `received` and `parsed` process the body, and
 //! `digest_cache` remembers no-op registrations. A follower lets the leader parse a large body, since both receive
-//! the same bytes, and asks for the result by digest (`leader_digests`). `findings` notices that the table may be
+//! the same bytes, and learns the result by digest (`leader_digests`). `findings` notices that the table may be
 //! wrong, and `mismatch` repairs topic changes that were lost, without undoing an operator's `permissions`.
 
 mod conflict_log;
@@ -135,7 +135,7 @@ impl Registrar {
 pub struct RegistrationCounters {
     /// Recognized by the body digest, without parsing.
     pub known_digest: Counter,
-    /// Recognized by the leader from the body digest, without parsing on this node.
+    /// Left to the leader, which had the same body, so this node did not parse it.
     pub known_by_leader: Counter,
     /// Parsed, and found to change nothing.
     pub unchanged: Counter,

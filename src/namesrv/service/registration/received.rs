@@ -85,11 +85,15 @@ impl ReceivedRegistration {
         registrar.digests.unchanged_by(&registrar.table(), self.key(), self.digest())
     }
 
-    /// Asks the leader about a large body, to avoid parsing it. Returns the current group version if the
-    /// leader reports that the body is a no-op at that version.
-    pub(super) async fn ask_leader(&self, registrar: &Registrar, deadline: Instant) -> Option<Position> {
+    /// Leaves a large body to the leader, to avoid parsing it. Returns the current group version if the
+    /// leader has found that the body is a no-op at that version.
+    pub(super) async fn leave_to_leader(&self, registrar: &Registrar, deadline: Instant) -> Option<Position> {
         if !self.is_large() {
             return None;
+        }
+        if let Some(version) = leader_digests::await_entry(&registrar.node, || self.known_at(registrar)).await
+        {
+            return Some(version);
         }
         // Reserve half of the remaining time for parsing and proposing locally.
         let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 2;

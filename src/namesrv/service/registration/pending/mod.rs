@@ -111,7 +111,7 @@ impl PendingRegistration {
                 self.registrar.counters.known_digest.add_one();
                 return self.unchanged(version);
             }
-            if let Some(version) = self.received.ask_leader(&self.registrar, self.deadline).await {
+            if let Some(version) = self.received.leave_to_leader(&self.registrar, self.deadline).await {
                 self.registrar.counters.known_by_leader.add_one();
                 return self.unchanged(version);
             }

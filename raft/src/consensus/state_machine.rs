@@ -7,6 +7,7 @@ use super::types::{
     Batch, EntryOutcomes, Membership, RaftLogId, RaftSnapshotMeta, StoredMembership, Types, command_bytes,
     log_id, raft_log_id,
 };
+use super::verified::VerifiedEntries;
 use crate::api::Metrics;
 use crate::util::{Cost, Priority, SlowLog, background, blocking, offload};
 use futures_util::{Stream, TryStreamExt};
@@ -40,6 +41,7 @@ pub(crate) struct StateMachine {
     /// The newest cluster version that this node supports.
     known: ClusterVersion,
     metrics: Arc<Metrics>,
+    verified: VerifiedEntries,
 }
 
 /// The replicated state.
@@ -58,8 +60,9 @@ impl StateMachine {
         runtime: Arc<dyn Runtime>,
         known: ClusterVersion,
         metrics: Arc<Metrics>,
+        verified: VerifiedEntries,
     ) -> Self {
-        Self { tables: Tables::default(), log, publisher, snapshots, runtime, known, metrics }
+        Self { tables: Tables::default(), log, publisher, snapshots, runtime, known, metrics, verified }
     }
 
     /// Applies entries in order. Expensive work is offloaded, because openraft's core and heartbeats share
@@ -69,10 +72,19 @@ impl StateMachine {
         let bytes = slice.bytes;
         let known = self.known;
         let publisher = Arc::clone(&self.publisher);
-        let decode = move || -> io::Result<Vec<Decoded>> {
-            slice.entries.into_iter().map(|entry| Decoded::new(entry, known)).collect()
+        let take = |(entry, _): &EntryResponder<Types>| match &entry.payload {
+            EntryPayload::Normal(batch) if entry::needed_version(&batch.0) <= known => {
+                self.verified.take(&batch.0)
+            }
+            _ => None,
         };
-        let entries = offload(Cost::parse(bytes), Priority::Normal, decode).await??;
+        let verified: Vec<_> = slice.entries.iter().map(take).collect();
+        let cost = Cost::parse(if verified.iter().all(Option::is_some) { 0 } else { bytes });
+        let decode = move || -> io::Result<Vec<Decoded>> {
+            let entries = slice.entries.into_iter().zip(verified);
+            entries.map(|(entry, verified)| Decoded::new(entry, verified, known)).collect()
+        };
+        let entries = offload(cost, Priority::Normal, decode).await??;
         let table = &self.tables.table;
         let decoded = Instant::now();
         let commands = entries.iter().flat_map(|entry| entry.commands.iter());
@@ -135,11 +147,17 @@ struct Decoded {
 }
 
 impl Decoded {
-    fn new((entry, responder): EntryResponder<Types>, known: ClusterVersion) -> io::Result<Self> {
+    fn new(
+        (entry, responder): EntryResponder<Types>,
+        verified: Option<Vec<Command>>,
+        known: ClusterVersion,
+    ) -> io::Result<Self> {
         let raft_id = entry.log_id;
         let (membership, has_commands, commands) = match entry.payload {
             EntryPayload::Blank => (None, false, Vec::new()),
-            EntryPayload::Normal(batch) => (None, true, commands(log_id(&raft_id), &batch.0, known)?),
+            EntryPayload::Normal(batch) => {
+                (None, true, verified.map_or_else(|| commands(log_id(&raft_id), &batch.0, known), Ok)?)
+            }
             EntryPayload::Membership(membership) => (Some(membership), false, Vec::new()),
         };
         Ok(Self { raft_id, membership, has_commands, commands, responder })

@@ -12,6 +12,7 @@ use crate::consensus::raft::Raft;
 use crate::consensus::runtime::NodeContext;
 use crate::consensus::state_machine::StateMachine;
 use crate::consensus::types::member_set;
+use crate::consensus::verified::VerifiedEntries;
 use crate::health::disk_watch::{self, DiskWatch};
 use crate::health::leader_watch::LeaderWatch;
 use crate::health::link_watch::LinkWatch;
@@ -85,6 +86,7 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
         snapshots: snapshots.clone(),
         snapshot_due: snapshot_due.clone(),
     };
+    let verified = VerifiedEntries::default();
     let machine = StateMachine::new(
         log.clone(),
         applied.clone(),
@@ -92,6 +94,7 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
         runtime.clone(),
         local.options.known_version,
         local.metrics.clone(),
+        verified.clone(),
     );
     let build = Raft::build(local.id(), config, raft_network, log.clone(), machine);
     let context = NodeContext { runtime, supervisor: local.lifecycle.supervisor.clone() };
@@ -120,8 +123,15 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
         read_barrier.clone(),
         queue,
     ));
-    let batcher =
-        Batcher::new(local.clone(), raft.clone(), monitor.clone(), applied.clone(), peers.clone(), queued);
+    let batcher = Batcher::new(
+        local.clone(),
+        raft.clone(),
+        monitor.clone(),
+        applied.clone(),
+        peers.clone(),
+        queued,
+        verified,
+    );
 
     // Membership.
     let addresses = Arc::new(AddressProof::new(local.clone(), peers.clone()));

@@ -12,6 +12,7 @@ use crate::api::{AlertKey, Proposed};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::raft::Raft;
 use crate::consensus::types::Batch;
+use crate::consensus::verified::VerifiedEntries;
 use crate::limits::ENTRIES_IN_FLIGHT_MAX;
 use crate::local::LocalNode;
 use crate::monitor::Monitor;
@@ -44,6 +45,7 @@ pub(crate) struct Batcher {
     permits: Arc<Semaphore>,
     in_flight: InFlight,
     drafter: Arc<Drafter>,
+    verified: VerifiedEntries,
 }
 
 impl Batcher {
@@ -54,6 +56,7 @@ impl Batcher {
         applied: Arc<AppliedStatePublisher>,
         peers: Arc<Peers>,
         queue: mpsc::Receiver<QueuedCommand>,
+        verified: VerifiedEntries,
     ) -> Self {
         let in_flight = InFlight::default();
         Self {
@@ -66,6 +69,7 @@ impl Batcher {
             monitor,
             applied,
             peers,
+            verified,
         }
     }
 
@@ -150,8 +154,8 @@ impl Batcher {
             return;
         }
         let Some(Draft { commands, changes, hashes }) = self.draft(batch, term).await else { return };
-        let bytes = match entry::join(commands, changes).await {
-            Ok(bytes) => bytes,
+        let (bytes, offer) = match entry::join(commands, changes).await {
+            Ok(entry) => (entry.bytes.clone(), self.verified.offer(entry)),
             Err(e) => return self.finish(&hashes, &ProposalOutcome::refused(e.to_string())),
         };
         let (responder, done) = OneshotResponder::new_pair();
@@ -160,7 +164,7 @@ impl Batcher {
         if let Err(e) = write.with_leader(CommittedLeaderId::new(term)).await {
             return self.finish(&hashes, &ProposalOutcome::refused(e.to_string()));
         }
-        let entry = ProposedEntry { done, hashes, permit, begun: Instant::now() };
+        let entry = ProposedEntry { done, hashes, permit, offer, begun: Instant::now() };
         if let Err(mpsc::error::SendError(entry)) = proposed.send(entry) {
             let unknown = ProposalOutcome::Unknown("the node stopped while the request was in flight".into());
             self.finish(&entry.hashes, &unknown);

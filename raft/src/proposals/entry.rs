@@ -1,5 +1,6 @@
 //! Encodes commands as the payload of a log entry.
 
+use crate::consensus::verified::VerifiedEntry;
 use crate::util::{Cost, Priority, offload};
 use bytes::Bytes;
 use std::io;
@@ -11,11 +12,11 @@ use storage::{Command, entry};
 /// # Errors
 /// The entry is too large or does not round-trip. It must not be appended.
 pub(crate) fn encode(commands: &[Command]) -> io::Result<Bytes> {
-    check(entry::encode(commands).map_err(io::Error::other)?, commands)
+    Ok(check(entry::encode(commands).map_err(io::Error::other)?, commands)?.bytes)
 }
 
 /// Like [`encode`], for commands whose changes are already encoded. Large entries are offloaded.
-pub(super) async fn join(commands: Vec<Command>, changes: Vec<Bytes>) -> io::Result<Bytes> {
+pub(super) async fn join(commands: Vec<Command>, changes: Vec<Bytes>) -> io::Result<VerifiedEntry> {
     let cost = Cost::parse(changes.iter().map(Bytes::len).sum());
     let join = move || {
         let bytes = entry::join(&commands, &changes).map_err(io::Error::other)?;
@@ -26,7 +27,7 @@ pub(super) async fn join(commands: Vec<Command>, changes: Vec<Bytes>) -> io::Res
 
 /// Verifies that the entry decodes within the limits that every later reader applies. An undecodable entry
 /// would stop every node that applies it, and again on every restart.
-fn check(bytes: Vec<u8>, commands: &[Command]) -> io::Result<Bytes> {
+fn check(bytes: Vec<u8>, commands: &[Command]) -> io::Result<VerifiedEntry> {
     if bytes.len() > ENTRY_BYTES_MAX {
         let count = commands.len();
         let bytes = bytes.len();
@@ -39,7 +40,7 @@ fn check(bytes: Vec<u8>, commands: &[Command]) -> io::Result<Bytes> {
         return Err(io::Error::other("the log entry does not decode to the original commands"));
     }
     // The log accounts for cached entries by length, so drop any spare capacity.
-    Ok(bytes.into_boxed_slice().into())
+    Ok(VerifiedEntry { bytes: bytes.into_boxed_slice().into(), commands: read })
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use super::outcome::ProposalOutcome;
 use super::queue::{Drafted, Waiter};
 use crate::api::{Metrics, Proposed};
 use crate::consensus::types::{EntryOutcomes, Types};
+use crate::consensus::verified::Offer;
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
@@ -146,6 +147,8 @@ pub(crate) struct ProposedEntry {
     pub(crate) hashes: Vec<u128>,
     /// Limits the number of entries in flight.
     pub(crate) permit: OwnedSemaphorePermit,
+    /// Keeps the decoded commands for the state machine.
+    pub(crate) offer: Offer,
     /// When the entry was submitted.
     pub(crate) begun: Instant,
 }
@@ -160,14 +163,14 @@ pub(crate) async fn finish_in_order(
     mut proposed: mpsc::UnboundedReceiver<ProposedEntry>,
     metrics: Arc<Metrics>,
 ) {
-    while let Some(ProposedEntry { done, hashes, permit, begun }) = proposed.recv().await {
+    while let Some(ProposedEntry { done, hashes, permit, offer, begun }) = proposed.recv().await {
         let result = done.await.ok();
         if matches!(result, Some(Ok(_))) {
             metrics.commit.record(begun.elapsed());
         }
         let outcomes = outcomes(result, hashes.len());
         in_flight.finish(hashes.into_iter().zip(outcomes));
-        drop(permit);
+        drop((offer, permit));
     }
 }
 
@@ -206,6 +209,7 @@ pub(crate) fn not_leader() -> ProposalOutcome<Proposed> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::consensus::verified::{VerifiedEntries, VerifiedEntry};
     use openraft::impls::OneshotResponder;
     use tokio::sync::{Semaphore, oneshot};
 
@@ -221,7 +225,9 @@ mod tests {
             let (waiter, outcome) = oneshot::channel();
             in_flight.lock().add(hash, &Change::RaiseClusterVersion(Default::default()), waiter);
             let permit = Arc::clone(&permits).acquire_owned().await.unwrap();
-            let entry = ProposedEntry { done, hashes: vec![hash], permit, begun: Instant::now() };
+            let offer =
+                VerifiedEntries::default().offer(VerifiedEntry { bytes: "".into(), commands: vec![] });
+            let entry = ProposedEntry { done, hashes: vec![hash], permit, offer, begun: Instant::now() };
             assert!(sender.send(entry).is_ok());
             responders.push(responder);
             outcomes.push(outcome);

@@ -136,6 +136,7 @@ fn adapted(log: Arc<dyn Log>, snapshots: Arc<dyn Snapshots>) -> (ClampedStore, S
             Arc::new(SystemRuntime),
             storage::ClusterVersion::KNOWN,
             Arc::default(),
+            Default::default(),
         ),
     )
 }

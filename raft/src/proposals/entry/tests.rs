@@ -190,7 +190,7 @@ fn assert_round_trips(command: Command) {
     let Request::ProposeEncoded { change, .. } = sent(&forwarded) else { panic!("unexpected request") };
     let commands = [command];
     let joined = storage::entry::join(&commands, &[change]).unwrap();
-    let payload = Payload::Commands(super::check(joined, &commands).unwrap());
+    let payload = Payload::Commands(super::check(joined, &commands).unwrap().bytes);
     let entry = stored(&Entry { id: ID, payload });
     let append =
         Append { vote: VOTE, previous: None, entries: vec![entry.clone().into()], committed: Some(ID) };

@@ -170,6 +170,9 @@ impl<'a> BlockWalk<'a> {
 impl SkippedTopics {
     /// Returns whether any of `names` may have been skipped. There are no false negatives.
     pub(super) fn may_contain<'n>(&self, blocks: &Blocks, names: impl Iterator<Item = &'n Name>) -> bool {
+        if self.ranges.is_empty() {
+            return false;
+        }
         // A bitmap with one bit per name rules out nearly all other names without a search.
         let mut bits = [0u64; 64];
         let mut wanted: Vec<u32> = names.map(name_digest).collect();

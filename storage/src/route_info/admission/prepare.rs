@@ -14,8 +14,8 @@ impl RouteInfo {
         let done = match &command.change {
             Change::RemoveBrokers(removals) => return self.prepare_removals(command.origin, removals),
             Change::RegisterBroker(registration) | Change::RegisterBrokerWithDigest(registration, _) => {
-                match self.plan_registration(registration) {
-                    Ok(plan) => plan.is_empty().then_some(Outcome::Done { changed: false }),
+                match self.registration_changes(registration) {
+                    Ok(changes) => (!changes).then_some(Outcome::Done { changed: false }),
                     Err(rejected) => Some(rejected),
                 }
             }

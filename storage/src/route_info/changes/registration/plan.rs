@@ -98,6 +98,19 @@ impl RouteInfo {
         &self,
         r: &'a Registration,
     ) -> Result<Plan<'a>, Outcome> {
+        self.plan_up_to(r, usize::MAX)
+    }
+
+    /// Returns whether a registration would change anything. That takes only its first new topic.
+    ///
+    /// # Errors
+    /// Returns the outcome if the registration is rejected.
+    pub(in crate::route_info) fn registration_changes(&self, r: &Registration) -> Result<bool, Outcome> {
+        Ok(!self.plan_up_to(r, 1)?.is_empty())
+    }
+
+    /// Plans a registration, with at most `puts_max` of the queues that it sets.
+    fn plan_up_to<'a>(&self, r: &'a Registration, puts_max: usize) -> Result<Plan<'a>, Outcome> {
         if let Basis::Difference { group_version, .. } = r.basis
             && !self.is_current_basis(r, group_version)
         {
@@ -129,7 +142,7 @@ impl RouteInfo {
         let previous = registered.filter(|live| live.broker == r.broker);
         let overwrites = holder.is_none() || previous.is_none_or(|live| live.data_version != r.data_version);
         let rule = TopicRule::of(r, &kept, overwrites);
-        let put = self.topics_to_put(r, &topics, &rule);
+        let put = self.topics_to_put(r, &topics, &rule, puts_max);
         let absent = self.topics_to_drop(r, &topics, &rule);
         let static_infos = self.static_infos_to_put(r, &rule, &put);
 
@@ -164,7 +177,7 @@ impl RouteInfo {
     pub fn holds_topics(&self, r: &Registration) -> bool {
         let slots = self.groups.get(&r.broker).map_or(&[][..], |group| &group.brokers);
         let rule = TopicRule::of(r, &kept_slots(r, slots), true);
-        self.topics_to_put(r, &sorted(&r.topics), &rule).is_empty()
+        self.topics_to_put(r, &sorted(&r.topics), &rule, 1).is_empty()
     }
 
     /// Returns whether the id's holder in this cluster has a higher state version.
@@ -180,6 +193,7 @@ impl RouteInfo {
         r: &Registration,
         topics: &[&'a TopicConfig],
         rule: &TopicRule,
+        max: usize,
     ) -> Vec<(&'a Name, QueueConfig)> {
         if !rule.sets_topics {
             return Vec::new();
@@ -193,7 +207,7 @@ impl RouteInfo {
             };
             needed.then_some((&config.topic, queue))
         });
-        put.collect()
+        put.take(max).collect()
     }
 
     fn topics_to_drop(&self, r: &Registration, topics: &[&TopicConfig], rule: &TopicRule) -> Vec<Name> {

@@ -40,7 +40,7 @@
 //! | `liveness` | which brokers are alive |
 //! | `controller` | elects the masters of brokers in controller mode |
 //! | `namesrv` | the nameserver's rules, request execution, readiness |
-//! | `server` | the RocketMQ port: connections, back-pressure, drain |
+//! | `rocketmq_port` | connections, back-pressure, drain |
 //! | `node` | configuration, data directory, logging, the handles of a running node |
 //! | `admin` | the HTTP port: API, metrics, web page |
 //! | `run`, `embed` | startup and shutdown; the API above |
@@ -67,9 +67,9 @@ mod namesrv;
 mod node;
 mod peer_messages;
 mod remoting;
+mod rocketmq_port;
 mod run;
 mod security;
-mod server;
 #[doc(hidden)]
 pub mod test_kit;
 mod util;

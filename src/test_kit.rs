@@ -8,12 +8,12 @@ pub use crate::node::data_directory::{SharedLevel, directory_with_space};
 pub use crate::node::upstream::UpstreamSettings;
 pub use crate::node::{Listeners, NodeConfig, RunError, RunningNode};
 pub use crate::remoting::{broker_requests, protocol, wire};
+pub use crate::rocketmq_port::port::{ClientListener, ClientPort};
+pub use crate::rocketmq_port::{ClientStream, DeadPeer, Listening, Port};
 pub use crate::run::assembly::{Assembled, Parts};
 pub use crate::run::background::Outbox;
 pub use crate::run::run;
 pub use crate::security::{access, credentials};
-pub use crate::server::port::{ClientListener, ClientPort};
-pub use crate::server::{ClientStream, DeadPeer, Listening, Port};
 
 use crate::admin::fleet;
 use crate::controller::{Caller, Order, StatusQuery};

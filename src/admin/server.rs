@@ -3,8 +3,8 @@
 use super::slots::{ConnectionSlots, Slot};
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_HEAD_BYTES_MAX};
 use crate::remoting::wire::TLS_HANDSHAKE;
+use crate::rocketmq_port::dual_stack::canonical;
 use crate::security::credentials::Current;
-use crate::server::dual_stack::canonical;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request};

@@ -4,8 +4,8 @@
 use super::access::Access;
 use super::{Error, log_context};
 use crate::node::{Listeners, RunningNode};
+use crate::rocketmq_port::Port;
 use crate::run::{Launch, consensus_runtime};
-use crate::server::Port;
 use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
 use std::io;

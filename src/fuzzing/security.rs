@@ -1,9 +1,9 @@
 //! Invariants for TLS and request signatures.
 
 use super::decode_chunks;
+use crate::rocketmq_port::tls_session::TlsSession;
 use crate::security::access::{AccessRules, AclMode, AuditedRequest, signature};
 use crate::security::credentials::tls::{self, ClientCheck, ServerCheck};
-use crate::server::tls_session::TlsSession;
 use bytes::{Bytes, BytesMut};
 use rustls::{ClientConnection, ServerConfig};
 use std::collections::VecDeque;

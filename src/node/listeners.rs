@@ -1,7 +1,7 @@
 //! Binds a node's ports.
 
 use super::RunError;
-use crate::server::{ACCEPT_QUEUE, ClientPort, Port, dual_stack};
+use crate::rocketmq_port::{ACCEPT_QUEUE, ClientPort, Port, dual_stack};
 use std::io;
 use std::net::SocketAddr;
 use tokio::net::TcpListener;

@@ -24,8 +24,8 @@ use crate::namesrv::service::Preparation;
 use crate::node::data_directory::{self, DataDirectory};
 use crate::node::given_settings::{News, Record};
 use crate::node::{DIRECTORY_ID_KEY, Listeners, NodeConfig, RunError, RunningNode};
+use crate::rocketmq_port::{ClientPort, dual_stack};
 use crate::security::credentials::{Credentials, TlsMode};
-use crate::server::{ClientPort, dual_stack};
 use assembly::{Assembled, Machine, Parts, assemble};
 use background::BackgroundTasks;
 use consensus_runtime::{ConsensusRuntime, adopt};
@@ -41,7 +41,7 @@ use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 
 /// Runs a node until `shutdown` resolves, or a task or the disk fails. Calls `started` once all components are
-/// running. Brokers and clients can connect while the node is ready; see [`Server::listening`](crate::server::Server::listening).
+/// running. Brokers and clients can connect while the node is ready; see [`Server::listening`](crate::rocketmq_port::Server::listening).
 ///
 /// # Errors
 /// The node failed to start or had to stop; see [`RunError`].

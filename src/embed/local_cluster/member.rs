@@ -4,7 +4,7 @@ use super::partition::Partition;
 use crate::embed::node::POLL_INTERVAL;
 use crate::embed::threads::Resources;
 use crate::embed::{Error, Node, NodeBuilder};
-use crate::server::Port;
+use crate::rocketmq_port::Port;
 use crate::util::platform::BOUND_PORT_REFUSES;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;

@@ -2,8 +2,8 @@
 
 use crate::liveness::ClosedBy;
 use crate::remoting::wire::WireError;
-use crate::server::ServerContext;
-use crate::server::registry::CloseReason;
+use crate::rocketmq_port::ServerContext;
+use crate::rocketmq_port::registry::CloseReason;
 use std::net::SocketAddr;
 
 /// Why a connection ended.

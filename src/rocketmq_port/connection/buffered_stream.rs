@@ -3,9 +3,9 @@
 use super::inbound::Inbound;
 use super::outbound::Outbound;
 use crate::remoting::wire::Decoder;
-use crate::server::counters::Counters;
-use crate::server::socket::{ClientStream, Polled, pending};
-use crate::server::tls_session::TlsSession;
+use crate::rocketmq_port::counters::Counters;
+use crate::rocketmq_port::socket::{ClientStream, Polled, pending};
+use crate::rocketmq_port::tls_session::TlsSession;
 use crate::util::budget::Budgets;
 use std::future::Future;
 use std::io::{self, IoSlice};

@@ -3,8 +3,8 @@
 use super::Connection;
 use super::end_reason::EndReason;
 use crate::remoting::wire::Transport;
-use crate::server::socket::ClientStream;
-use crate::server::tls_session::TlsSession;
+use crate::rocketmq_port::socket::ClientStream;
+use crate::rocketmq_port::tls_session::TlsSession;
 use std::time::Duration;
 use tokio::time::Instant;
 

@@ -42,7 +42,7 @@
 //! | `namesrv` | the nameserver's rules, request execution, readiness |
 //! | `rocketmq_port` | connections, back-pressure, drain |
 //! | `node` | configuration, data directory, logging, the handles of a running node |
-//! | `admin` | the HTTP port: API, metrics, web page |
+//! | `http_port` | API, metrics, web page |
 //! | `run`, `embed` | startup and shutdown; the API above |
 //! | `cli` | the commands |
 
@@ -52,7 +52,6 @@
     allow(dead_code, unused_imports, reason = "some helpers serve only the commands")
 )]
 
-mod admin;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod cli;
@@ -61,6 +60,7 @@ mod embed;
 #[cfg(any(test, fuzzing))]
 #[doc(hidden)]
 pub mod fuzzing;
+mod http_port;
 mod limits;
 mod liveness;
 mod namesrv;
@@ -74,9 +74,9 @@ mod security;
 pub mod test_kit;
 mod util;
 
-pub use admin::api::StatusView as Status;
 pub use embed::{
     Answer, BrokerGroup, Changes, Client, Error, Event, LocalCluster, Node, NodeBuilder, Queues, Route,
     SimulatedBroker, SimulatedBrokerBuilder, StaticMapping, Watch,
 };
+pub use http_port::api::StatusView as Status;
 pub use node::client::ClientCredentials;

@@ -1,8 +1,8 @@
 //! The internals that this project's tests and benchmarks use, and the real node on simulated storage and networks.
 //! Not API.
 
-pub use crate::admin::history::HistoryView;
 pub use crate::controller::Brokers;
+pub use crate::http_port::history::HistoryView;
 pub use crate::namesrv::{handlers, min_broker_id, service};
 pub use crate::node::data_directory::{SharedLevel, directory_with_space};
 pub use crate::node::upstream::UpstreamSettings;
@@ -15,8 +15,8 @@ pub use crate::run::background::Outbox;
 pub use crate::run::run;
 pub use crate::security::{access, credentials};
 
-use crate::admin::fleet;
 use crate::controller::{Caller, Order, StatusQuery};
+use crate::http_port::fleet;
 use crate::run::assembly::{self, Machine};
 use crate::run::consensus_runtime::ConsensusRuntime;
 use crate::security::credentials::Credentials;

@@ -2,7 +2,7 @@
 
 use super::survey::Survey;
 use super::{Failure, http, one_cluster, output, output::Format, target::Target};
-use crate::admin::api::{AcknowledgeRequest, AlertView};
+use crate::http_port::api::{AcknowledgeRequest, AlertView};
 use crate::util::near_miss::near_miss;
 use clap::Subcommand;
 use hyper::Method;

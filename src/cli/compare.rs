@@ -6,7 +6,7 @@ mod screening;
 use super::client::Client;
 use super::target::{Addresses, Target};
 use super::{Failure, http, output, output::Format};
-use crate::admin::backup_schedule;
+use crate::http_port::backup_schedule;
 use crate::node::DIRECTORY_ID_KEY;
 use crate::node::config::NODE_ID_KEY;
 use crate::remoting::protocol::body::ORDER_TOPIC_NAMESPACE;

@@ -1,7 +1,7 @@
 //! `debug bundle`: collects diagnostics from every node into one archive for a bug report.
 
 use super::{Failure, http, output, output::Format, target::Target};
-use crate::admin::api::ClusterView;
+use crate::http_port::api::ClusterView;
 use flate2::{Compression, write::GzEncoder};
 use hyper::{Method, StatusCode};
 use raft::NodeId;

@@ -5,7 +5,7 @@
 
 use super::http::{self, Located};
 use super::target::{HTTP_SCHEME, Target};
-use crate::admin::api::NodeView;
+use crate::http_port::api::NodeView;
 use futures_util::future::select_ok;
 use hyper::{Method, StatusCode};
 use raft::util::join_all;

@@ -3,8 +3,8 @@
 use super::http::{self, SURVEY_TIMEOUT};
 use super::probe::parse_address;
 use super::{Failure, output};
-use crate::admin::api::StatusView;
-use crate::admin::fleet::FleetView;
+use crate::http_port::api::StatusView;
+use crate::http_port::fleet::FleetView;
 use crate::namesrv::health::brokers_only_at;
 use hyper::Method;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use super::cause::Cause;
 use super::http::{self, SURVEY_TIMEOUT};
 use super::{Failure, one_cluster, output, output::Format, target::Target};
-use crate::admin::api::{MemberChangeRequest, MemberView};
+use crate::http_port::api::{MemberChangeRequest, MemberView};
 use crate::node::config::{parse_member, parse_node_id};
 use clap::Subcommand;
 use hyper::Method;

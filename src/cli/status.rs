@@ -7,7 +7,7 @@ mod refresh;
 use super::alerts::{self, rough_time};
 use super::survey::Survey;
 use super::{Failure, output, output::Format, target::Target};
-use crate::admin::api::{AlertView, ClusterView, NodeView, StatusView};
+use crate::http_port::api::{AlertView, ClusterView, NodeView, StatusView};
 use crate::node::acknowledgments::cluster_key;
 use brokers::BrokerHealth;
 use indicatif::BinaryBytes;

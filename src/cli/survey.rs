@@ -5,7 +5,7 @@ use super::Failure;
 use super::cause::Cause;
 use super::http::{self, Located};
 use super::target::{Target, combine_failures, warn_skipped};
-use crate::admin::api::{AlertView, ClusterView, NodeView, StatusView};
+use crate::http_port::api::{AlertView, ClusterView, NodeView, StatusView};
 use hyper::Method;
 use raft::util::join_all;
 use std::cmp::Reverse;

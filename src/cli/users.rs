@@ -1,7 +1,7 @@
 //! `users`: manages the users of the RocketMQ port.
 
 use super::{Failure, http, one_cluster, output, output::Format, target::Target};
-use crate::admin::api::{UserChangeRequest, UserView};
+use crate::http_port::api::{UserChangeRequest, UserView};
 use crate::util::near_miss::near_miss;
 use hyper::Method;
 use serde_json::json;

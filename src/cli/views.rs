@@ -3,7 +3,7 @@
 use super::operate::{self, Mode};
 use super::target::{self, Target};
 use super::{Failure, http, output, output::Format};
-use crate::admin::fleet::NamedView;
+use crate::http_port::fleet::NamedView;
 use crate::limits::OPERATION_BODY_BYTES_MAX;
 use crate::namesrv::operations::{Operation, Verb, ViewSpec};
 use crate::util::text;

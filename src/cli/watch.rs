@@ -4,7 +4,7 @@ use super::cause::Cause;
 use super::discovery::{Discovery, Members};
 use super::target::{HTTP_SCHEME, Target, combine_failures};
 use super::{Failure, http, output, output::Format, route, why};
-use crate::admin::watch::{Interruption, PROGRESS_INTERVAL, Subscription, WatchEvent};
+use crate::http_port::watch::{Interruption, PROGRESS_INTERVAL, Subscription, WatchEvent};
 use hyper::StatusCode;
 use serde_json::Value;
 use std::convert::Infallible;

@@ -1,7 +1,7 @@
 //! `why`: shows the history of a topic, broker, setting, user, view or KV entry, or a section of the history.
 
 use super::{Failure, http, output, output::Format, target::Target};
-use crate::admin::history::{HistoryView, MarkedHistory};
+use crate::http_port::history::{HistoryView, MarkedHistory};
 use crate::namesrv::health::{LostTopics, Mark, Unlisted};
 use crate::security::access::RequestRecord;
 use hyper::Method;

@@ -17,7 +17,7 @@ mod simulated_broker;
 mod threads;
 mod watch;
 
-pub use crate::admin::watch::{Changes, Event};
+pub use crate::http_port::watch::{Changes, Event};
 pub use builder::NodeBuilder;
 pub use client::{Answer, Client};
 pub use error::Error;

@@ -1,9 +1,9 @@
 //! What an operator does to a cluster, for the program that embeds one of its nodes.
 
 use super::{Error, Node};
-use crate::admin::backup::{self, Backup};
-use crate::admin::error::ApiError;
-use crate::admin::membership::{self, MEMBERS_TIMEOUT};
+use crate::http_port::backup::{self, Backup};
+use crate::http_port::error::ApiError;
+use crate::http_port::membership::{self, MEMBERS_TIMEOUT};
 use crate::node::RunningNode;
 use crate::node::backup_file::{self, PartialFile};
 use crate::node::config::parse_member;

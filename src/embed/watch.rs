@@ -3,7 +3,7 @@
 
 use super::access::{Access, is_removed};
 use super::{Changes, Error};
-use crate::admin::watch::{Feed, catch_up, check_current};
+use crate::http_port::watch::{Feed, catch_up, check_current};
 use crate::node::RunningNode;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};

@@ -1,8 +1,8 @@
 //! The tasks that run as long as the node.
 
 use super::{left_behind, publication, sole_sessions};
-use crate::admin;
 use crate::controller::Notice;
+use crate::http_port;
 use crate::namesrv::min_broker_id::{self, MinBrokerIdNotice};
 use crate::namesrv::{event_log, notices};
 use crate::node::peer_queries::Questions;
@@ -42,7 +42,7 @@ impl BackgroundTasks {
         tasks.spawn("min-broker-id changes", following);
         tasks.spawn("address publication", publication::keep_published(running.clone()));
         tasks.spawn("cluster events", cluster_events::keep_recorded(running.clone()));
-        tasks.spawn("peer queries", questions.answer_all(running.clone(), admin::answer_lookup));
+        tasks.spawn("peer queries", questions.answer_all(running.clone(), http_port::answer_lookup));
         tasks.spawn("sole sessions", sole_sessions::keep_reviewed(running.clone()));
         tasks.spawn("left behind", left_behind::watch(running.clone()));
         tasks.spawn("drain", running.clone().resign_while_drained());

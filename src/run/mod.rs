@@ -19,7 +19,7 @@ mod tcp_brokers;
 
 pub(crate) use launch::Launch;
 
-use crate::admin;
+use crate::http_port;
 use crate::namesrv::service::Preparation;
 use crate::node::data_directory::{self, DataDirectory};
 use crate::node::given_settings::{News, Record};
@@ -204,7 +204,7 @@ async fn start(host: Host, mut config: NodeConfig, mut listeners: Listeners) -> 
         Arc::clone(&running.credentials).follow(own_peer_address(running, &config)),
     );
     if let Some(http) = listeners.http {
-        tasks.spawn("HTTP port", admin::serve(http, running.clone(), config));
+        tasks.spawn("HTTP port", http_port::serve(http, running.clone(), config));
     }
     Ok(Started { tasks, assembled, peers, _consensus: consensus, directory })
 }

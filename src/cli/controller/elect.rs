@@ -1,8 +1,8 @@
 //! `controller elect`: a planned switchover, or its preview.
 
-use crate::admin::api::{ElectRequest, GroupResult};
 use crate::cli::{Failure, http, one_cluster, output, output::Format, target::Target};
 use crate::controller::Preview;
+use crate::http_port::api::{ElectRequest, GroupResult};
 use hyper::Method;
 use serde_json::json;
 use std::time::Duration;

@@ -1,11 +1,11 @@
 //! `controller import`: copies groups from a Java controller.
 
-use crate::admin::api::{GroupResult, ImportRequest};
 use crate::cli::client::Client;
 use crate::cli::one_cluster;
 use crate::cli::target::{Addresses, Target, combine_failures};
 use crate::cli::{Failure, http, output, output::Format};
 use crate::controller::{ForeignGroup, SyncStateData};
+use crate::http_port::api::{GroupResult, ImportRequest};
 use crate::remoting::protocol::body::clusters_of_cluster_info;
 use crate::remoting::wire::codes::request;
 use hyper::Method;

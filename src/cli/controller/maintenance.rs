@@ -1,9 +1,9 @@
 //! `controller pause` and `exclude`, and what they share with `prepare-stop`.
 
-use crate::admin::api::{ControllerView, MaintenanceAction, MaintenanceRequest};
 use crate::cli::cause::Cause;
 use crate::cli::{Failure, http, one_cluster, output, output::Format, target::Target};
 use crate::controller::Maintained;
+use crate::http_port::api::{ControllerView, MaintenanceAction, MaintenanceRequest};
 use crate::util::address::is_same;
 use hyper::Method;
 use serde_json::json;

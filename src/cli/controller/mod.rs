@@ -6,8 +6,8 @@ mod maintenance;
 mod prepare_stop;
 
 use super::{Failure, http, output, output::Format, target::Target};
-use crate::admin::api::{ControllerView, seconds};
 use crate::controller::{GroupStatus, HiddenTopic, StatusQuery};
+use crate::http_port::api::{ControllerView, seconds};
 use maintenance::{Options, Replica};
 use std::time::Duration;
 

@@ -2,10 +2,10 @@
 
 use super::elect;
 use super::maintenance::{Options, Replica};
-use crate::admin::api::{ControllerView, MaintenanceAction};
 use crate::cli::cause::Cause;
 use crate::cli::{Failure, http, output, output::Format};
 use crate::controller::{GroupStatus, Maintained, StatusQuery};
+use crate::http_port::api::{ControllerView, MaintenanceAction};
 use hyper::Method;
 use std::time::Duration;
 use storage::command::Name;

@@ -2,9 +2,9 @@
 
 use super::backup_directory::BackupDirectory;
 use super::report::Report;
-use crate::admin::backup_schedule::ScheduleReport;
 use crate::cli::output::{self, Format};
 use crate::cli::{Failure, arguments, http, stop_signal, target::Target, why};
+use crate::http_port::backup_schedule::ScheduleReport;
 use crate::node::backup_file::{self, PartialFile};
 use clap::Subcommand;
 use hyper::{Method, StatusCode};

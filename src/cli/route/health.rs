@@ -2,10 +2,10 @@
 //! comes from a Java nameserver. Only a node's HTTP port reports the other marks.
 
 use super::items;
-use crate::admin::fleet::FleetView;
-use crate::admin::history::MarkedName;
 use crate::cli::http::{self, Located};
 use crate::cli::target::Target;
+use crate::http_port::fleet::FleetView;
+use crate::http_port::history::MarkedName;
 use crate::namesrv::health::{Mark, OrderEntry, Unlisted};
 use hyper::Method;
 use serde_json::Value;

@@ -1,9 +1,9 @@
 //! The part of `status` that reports the health of brokers and topics.
 
-use crate::admin::fleet::FleetView;
 use crate::cli::cause::Cause;
 use crate::cli::target::Target;
 use crate::cli::{Failure, http, output};
+use crate::http_port::fleet::FleetView;
 use crate::namesrv::health::LostTopics;
 use crate::util::phrases::counted;
 use hyper::Method;

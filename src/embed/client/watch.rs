@@ -3,10 +3,10 @@
 mod opening;
 
 use super::Client;
-use crate::admin::locate::Located;
-use crate::admin::watch::{Interruption, Subscription, WatchEvent};
 use crate::embed::nameservers::TOTAL_TIMEOUT;
 use crate::embed::{Changes, Error, Event, Watch};
+use crate::http_port::locate::Located;
+use crate::http_port::watch::{Interruption, Subscription, WatchEvent};
 use crate::node::client::http::Download;
 use futures_util::stream;
 use opening::{Opening, Refusal, SILENCE_MAX};

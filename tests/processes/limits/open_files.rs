@@ -112,7 +112,7 @@ fn client_flood_leaves_descriptors_for_log_peers_and_operators() {
     assert_eq!(node.terminate(), 0);
 }
 
-/// `src/admin/server.rs` tests the header and body timeouts.
+/// `src/http_port/server.rs` tests the header and body timeouts.
 #[test]
 fn idle_http_clients_do_not_lock_out_others() {
     let dir = tempfile::tempdir().unwrap();

@@ -24,7 +24,7 @@ fn document_has_exactly_the_served_routes() {
     let (node, api, _dir) = start(&[]);
     let (served, documented) = (served_routes(&node), api.operations());
     let different: Vec<_> = served.symmetric_difference(&documented).collect();
-    assert!(different.is_empty(), "served or in src/admin/openapi.yaml, but not both: {different:#?}");
+    assert!(different.is_empty(), "served or in src/http_port/openapi.yaml, but not both: {different:#?}");
     assert_eq!(send(&node, "GET /api/v1/openapi.json").json(), api.document.0);
 }
 
@@ -115,7 +115,7 @@ fn document_has_every_kind_of_history_record() {
             && text.contains(char::is_uppercase)
             && text.chars().all(char::is_alphabetic)
     };
-    let source = include_str!("../../../src/admin/history/describe.rs");
+    let source = include_str!("../../../src/http_port/history/describe.rs");
     let kinds: BTreeSet<_> = source.split('"').filter(is_kind).chain(["conflict"]).collect();
     let documented = api.document.at("/components/schemas/HistoryRecord/properties/kind/x-extensible-enum");
     let documented: BTreeSet<_> = documented.as_array().unwrap().iter().filter_map(Value::as_str).collect();

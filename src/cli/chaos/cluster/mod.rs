@@ -10,8 +10,8 @@ pub(super) use commands::Commands;
 pub(super) use network::{Link, Links};
 
 use super::history::Slot;
-use crate::admin::api::{MemberChangeRequest, MemberView};
 use crate::cli::http;
+use crate::http_port::api::{MemberChangeRequest, MemberView};
 use crate::node::config::HTTP_PORT_DISTANCE;
 use hyper::Method;
 use rustix::process::Signal;

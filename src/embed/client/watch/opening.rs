@@ -1,10 +1,10 @@
 //! One attempt to open a watch at one node.
 
-use crate::admin::locate::{Located, Locator, NotLocated};
-use crate::admin::watch::PROGRESS_INTERVAL;
 use crate::embed::Error;
 use crate::embed::client::{Client, command};
 use crate::embed::nameservers::ATTEMPT_TIMEOUT;
+use crate::http_port::locate::{Located, Locator, NotLocated};
+use crate::http_port::watch::PROGRESS_INTERVAL;
 use crate::node::client::http::Download;
 use crate::node::client::settings_of;
 use crate::remoting::protocol::ADDRESSES_ONLY;

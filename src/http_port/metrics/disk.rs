@@ -18,11 +18,11 @@ const BLOCK_BYTES: u64 = 512;
 
 /// The latest sample: the file system's space, and the size of the data directory in bytes.
 #[derive(Debug, Default)]
-pub(in crate::admin) struct DiskUsage(ArcSwapOption<(Space, u64)>);
+pub(in crate::http_port) struct DiskUsage(ArcSwapOption<(Space, u64)>);
 
 impl DiskUsage {
     /// Samples until the task is dropped.
-    pub(in crate::admin) async fn follow(&self, data: PathBuf) {
+    pub(in crate::http_port) async fn follow(&self, data: PathBuf) {
         loop {
             let data = data.clone();
             let sample = move || Some((FileSystemSpace::new(data.clone()).space().ok()?, bytes_below(&data)));

@@ -16,7 +16,7 @@ const LEADER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Returns the keys that the leader knows to be acknowledged, if this node needs them. An acknowledgment is a log entry,
 /// and the fault that an alert reports can keep this node from applying it.
-pub(in crate::admin) async fn acknowledged_at_leader(running: &RunningNode) -> BTreeSet<String> {
+pub(in crate::http_port) async fn acknowledged_at_leader(running: &RunningNode) -> BTreeSet<String> {
     let status = running.node.status();
     let needs_them = !running.node.is_current() && !running.alerts().is_empty();
     let Some(leader) = status.leadership.leader.filter(|leader| needs_them && *leader != status.node_id)

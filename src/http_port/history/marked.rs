@@ -41,7 +41,7 @@ pub(crate) struct MarkedName {
 
 impl MarkedHistory {
     /// Names at most `names_max` of the `routeless` topics.
-    pub(in crate::admin) fn new(
+    pub(in crate::http_port) fn new(
         table: &RouteInfo,
         about: &str,
         limit: usize,

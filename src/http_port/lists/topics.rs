@@ -2,7 +2,7 @@
 
 use super::order::{directed, first, natural};
 use super::{PAGE_ITEMS, matcher, page};
-use crate::admin::api::route_body;
+use crate::http_port::api::route_body;
 use crate::namesrv::health::{TopicClass, is_writable};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ use twox_hash::XxHash3_64;
 /// Selects a page of topics. Pages start after a topic, so that nodes with different tables can be compared.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
-pub(in crate::admin) struct TopicsQuery {
+pub(in crate::http_port) struct TopicsQuery {
     search: String,
     /// The name of the previous page's last topic.
     after: Option<String>,

@@ -1,6 +1,6 @@
 //! Turns events into sentences.
 
-use crate::admin::api::seconds;
+use crate::http_port::api::seconds;
 use crate::namesrv::event_log::describe_conflict;
 use crate::util::phrases::{counted, first_of};
 use storage::command::{

@@ -1,6 +1,6 @@
 //! Watch events and their encoding as server-sent events.
 
-use crate::admin::history::RecordView;
+use crate::http_port::history::RecordView;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

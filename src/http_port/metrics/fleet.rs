@@ -1,7 +1,7 @@
 //! The health of brokers and topics, as `status` reports it.
 
 use super::out::MetricWriter;
-use crate::admin::fleet;
+use crate::http_port::fleet;
 use crate::namesrv::health::{Mark, Observations};
 use crate::node::RunningNode;
 use std::fmt;

@@ -4,8 +4,8 @@
 use super::changes::Event;
 use super::event::{START_OVER, WatchEvent};
 use super::feed::Feed;
-use crate::admin::api::{route_body, route_json};
-use crate::admin::history::{Handovers, RecordView, Subject};
+use crate::http_port::api::{route_body, route_json};
+use crate::http_port::history::{Handovers, RecordView, Subject};
 use storage::route_info::{AuditRecord, may_lack_topics};
 use storage::{Position, RouteInfo};
 use twox_hash::XxHash3_128;

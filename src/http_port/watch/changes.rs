@@ -1,6 +1,6 @@
 //! The typed events that Rust programs get from a watch.
 
-use crate::admin::history::{Handovers, RecordView};
+use crate::http_port::history::{Handovers, RecordView};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use storage::controller::{Election, GroupChange};

@@ -1,5 +1,5 @@
 use super::*;
-use crate::admin::api::StatusView;
+use crate::http_port::api::StatusView;
 use crate::liveness::GuardStatus;
 use raft::{LeaderState, Phase};
 

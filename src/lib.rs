@@ -43,6 +43,7 @@
 //! | `rocketmq_port` | connections, back-pressure, drain |
 //! | `node` | configuration, data directory, logging, the handles of a running node |
 //! | `http_port` | API, metrics, web page |
+//! | `client` | clients of both ports, and of other nameservers |
 //! | `run`, `embed` | startup and shutdown; the API above |
 //! | `cli` | the commands |
 
@@ -55,6 +56,7 @@
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod cli;
+mod client;
 mod controller;
 mod embed;
 #[cfg(any(test, fuzzing))]
@@ -74,9 +76,9 @@ mod security;
 pub mod test_kit;
 mod util;
 
+pub use client::ClientCredentials;
 pub use embed::{
     Answer, BrokerGroup, Changes, Client, Error, Event, LocalCluster, Node, NodeBuilder, Queues, Route,
     SimulatedBroker, SimulatedBrokerBuilder, StaticMapping, Watch,
 };
 pub use http_port::api::StatusView as Status;
-pub use node::client::ClientCredentials;

@@ -5,7 +5,7 @@ pub use crate::controller::Brokers;
 pub use crate::http_port::history::HistoryView;
 pub use crate::namesrv::{handlers, min_broker_id, service};
 pub use crate::node::data_directory::{SharedLevel, directory_with_space};
-pub use crate::node::upstream::UpstreamSettings;
+pub use crate::node::upstream_source::UpstreamSettings;
 pub use crate::node::{Listeners, NodeConfig, RunError, RunningNode};
 pub use crate::remoting::{broker_requests, protocol, wire};
 pub use crate::rocketmq_port::port::{ClientListener, ClientPort};

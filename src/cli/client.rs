@@ -3,9 +3,9 @@
 use super::cause::{Cause, MAY_HAVE_BEEN_APPLIED};
 use super::target::HTTP_SCHEME;
 use super::{Failure, identity};
+use crate::client::{Connection, settings_of, within};
 use crate::limits::CLIENT_REPLY_BYTES_MAX;
 use crate::namesrv::operations::is_dry_run;
-use crate::node::client::{Connection, settings_of, within};
 use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
 use crate::remoting::protocol::{ADDRESSES_ONLY, ReadMode, remarks};
 use crate::remoting::wire::RemotingCommand;

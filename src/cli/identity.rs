@@ -2,7 +2,7 @@
 
 use super::help::{ADDRESS_FLAGS, CONNECTION_HEADING};
 use super::output;
-use crate::node::client::{ClientCredentials, Identity};
+use crate::client::{ClientCredentials, Identity};
 use crate::util::text;
 use std::sync::OnceLock;
 

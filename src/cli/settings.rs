@@ -3,7 +3,7 @@
 use super::client::Client;
 use super::{Failure, export, one_cluster, output, output::Format, target::Target};
 use crate::node::config::{parse_replicated, read_replicated};
-use crate::node::upstream::ENVIRONMENT_KEY;
+use crate::node::upstream_source::ENVIRONMENT_KEY;
 use crate::remoting::protocol::ReadMode;
 use crate::remoting::wire::codes::request;
 use clap::Subcommand;

@@ -99,7 +99,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
 
 /// Reads a user's secrets and returns them one per line.
 fn read_secrets(path: &str, user: &str) -> Result<String, String> {
-    let file = crate::node::client::read_secrets(path, output::warning)?.of_user(path, Some(user))?;
+    let file = crate::client::read_secrets(path, output::warning)?.of_user(path, Some(user))?;
     file.check_for_user(path)?;
     let lines: Vec<_> = file.secrets.iter().map(Secret::expose).collect();
     Ok(String::from_utf8_lossy(&lines.join(&b'\n')).into_owned())

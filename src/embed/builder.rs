@@ -2,8 +2,8 @@
 
 use super::threads::Resources;
 use super::{Error, Node};
+use crate::client::ClientCredentials;
 use crate::node::backup_file;
-use crate::node::client::ClientCredentials;
 use crate::node::config::{
     Config, Flags, NODE_ID_KEY, POD_NAME_KEY, PropertiesFile, parse_listen, parse_replicated, settings,
 };

@@ -1,7 +1,7 @@
 //! What the client and the simulated broker connect to, and how long they try.
 
 use super::Error;
-use crate::node::client::{ClientCredentials, Identity};
+use crate::client::{ClientCredentials, Identity};
 use crate::node::config::parse_nameservers;
 use crate::remoting::wire::{FRAME_MAX_BYTES, RemotingCommand, Serialization, encode_head};
 use bytes::BytesMut;

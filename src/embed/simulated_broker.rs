@@ -3,8 +3,8 @@
 use super::nameservers::{self, ATTEMPT_TIMEOUT, TOTAL_TIMEOUT};
 use super::node::POLL_INTERVAL;
 use super::{Client, Error};
-use crate::node::client::ClientCredentials;
-use crate::node::client::broker::{Broker, Options, Phase, Topics};
+use crate::client::ClientCredentials;
+use crate::client::broker::{Broker, Options, Phase, Topics};
 use crate::remoting::broker_requests::{BrokerHeader, TopicTable};
 use crate::remoting::protocol::registration::parse_registration;
 use crate::remoting::protocol::remarks;

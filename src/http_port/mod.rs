@@ -7,7 +7,6 @@
 //! - [`openapi`] describes all routes; a new route or field belongs in `openapi.yaml`.
 //! - [`page`] is the web page, which reads from [`browse`].
 //! - [`watch`] streams changes.
-//! - [`locate`] finds the port, for its clients.
 
 mod address_server;
 pub(crate) mod api;
@@ -25,7 +24,6 @@ pub(crate) mod history;
 mod host_names;
 mod kv;
 pub(crate) mod lists;
-pub(crate) mod locate;
 mod member_lookups;
 pub(crate) mod membership;
 mod metrics;
@@ -39,6 +37,7 @@ mod slots;
 mod users;
 pub(crate) mod watch;
 
+pub(crate) use host_names::PROGRAM_HEADER;
 pub(crate) use member_lookups::answer_lookup;
 
 use crate::node::{NodeConfig, RunningNode};

@@ -5,7 +5,6 @@ pub(crate) mod acknowledgments;
 mod addresses;
 pub(crate) mod alert_key;
 pub(crate) mod backup_file;
-pub(crate) mod client;
 pub(crate) mod cluster_events;
 pub(crate) mod config;
 pub(crate) mod data_directory;
@@ -22,7 +21,7 @@ pub(crate) mod peer_queries;
 pub(crate) mod recent_log;
 mod running;
 pub(crate) mod status;
-pub(crate) mod upstream;
+pub(crate) mod upstream_source;
 
 pub(crate) use addresses::Advertised;
 pub use error::RunError;

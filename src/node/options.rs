@@ -2,7 +2,7 @@
 
 use super::Advertised;
 use super::kv_file::KvImport;
-use super::upstream::Source;
+use super::upstream_source::Source;
 use crate::liveness::LivenessOptions;
 use crate::namesrv::handlers::NodeSettings;
 use crate::namesrv::service::ServiceOptions;

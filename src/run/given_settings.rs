@@ -5,7 +5,7 @@ use crate::namesrv::service::{Preparation, Ready};
 use crate::node::RunningNode;
 use crate::node::data_directory::{GIVEN_SETTINGS_FILE, replace_file};
 use crate::node::given_settings::Record;
-use crate::node::upstream::ENVIRONMENT_KEY;
+use crate::node::upstream_source::ENVIRONMENT_KEY;
 use crate::util::text::shell_word;
 use std::path::Path;
 use std::time::Duration;

@@ -4,7 +4,7 @@
 use super::Host;
 use super::adoption::OldNameservers;
 use super::pod::{self, Pod};
-use crate::node::client::Identity;
+use crate::client::Identity;
 use crate::node::config::Config;
 use crate::node::{Listeners, RunError, RunningNode, fit_open_files};
 use crate::util::paths;

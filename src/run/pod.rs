@@ -5,9 +5,9 @@
 //! Each step is derived from the leader's membership alone, so a pod that restarts halfway resumes where it
 //! left off.
 
+use crate::client::{Identity, http, within};
 use crate::http_port::api::MemberChangeRequest;
 use crate::node::RunError;
-use crate::node::client::{Identity, http, within};
 use crate::node::config::{Config, POD_ID_STEP};
 use crate::node::status::{MemberView, StatusView};
 use crate::util::dns;

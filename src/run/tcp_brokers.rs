@@ -1,8 +1,8 @@
 //! Carries probes and the controller's questions to brokers over TCP, with the TLS settings and keys of notices.
 
+use crate::client::{Connection, Identity};
 use crate::controller::Brokers;
 use crate::namesrv::service::Service;
-use crate::node::client::{Connection, Identity};
 use crate::remoting::wire::{RemotingCommand, WireError};
 use crate::rocketmq_port::{ClientStream, DeadPeer};
 use crate::security::credentials::Credentials;

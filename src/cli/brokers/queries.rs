@@ -2,7 +2,7 @@
 
 use crate::cli::Failure;
 use crate::cli::client::Client;
-use crate::node::client::settings_of;
+use crate::client::settings_of;
 use crate::remoting::protocol::body::{Listed, ListedTopic, TopicListing, each_entry};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::result;

@@ -2,7 +2,7 @@
 
 use super::{Args, Simulation};
 use crate::cli::identity;
-use crate::node::client::broker::{Broker, Options, Topics};
+use crate::client::broker::{Broker, Options, Topics};
 use crate::remoting::broker_requests::BrokerHeader;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

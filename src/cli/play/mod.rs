@@ -10,7 +10,7 @@ mod lookups;
 
 use super::client::Client;
 use super::{Failure, output, output::Format, target::Target};
-use crate::node::client::broker::{Broker, Phase};
+use crate::client::broker::{Broker, Phase};
 use crate::remoting::wire::codes::{request, result};
 use broker::{CLUSTER, acknowledged_queues};
 use futures_util::FutureExt;

@@ -1,9 +1,9 @@
 //! Sends a request to one node after another, until one can answer it.
 
+use crate::client::{Connection, Identity};
 use crate::embed::Error;
 use crate::embed::nameservers::{ATTEMPT_TIMEOUT, TOTAL_TIMEOUT, check_size};
 use crate::limits::CLIENT_REPLY_BYTES_MAX;
-use crate::node::client::{Connection, Identity};
 use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
 use crate::remoting::protocol::{STALE, remarks};
 use crate::remoting::wire::RemotingCommand;

@@ -5,7 +5,7 @@ mod watch;
 
 use super::node::POLL_INTERVAL;
 use super::{BrokerGroup, Error, Route, nameservers};
-use crate::node::client::ClientCredentials;
+use crate::client::ClientCredentials;
 use crate::remoting::protocol::body::read_groups;
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request, result};

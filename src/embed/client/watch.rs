@@ -3,11 +3,12 @@
 mod opening;
 
 use super::Client;
+use crate::client::http::Download;
+use crate::client::locate::Located;
+use crate::client::subscription::{Interruption, Subscription};
 use crate::embed::nameservers::TOTAL_TIMEOUT;
 use crate::embed::{Changes, Error, Event, Watch};
-use crate::http_port::locate::Located;
-use crate::http_port::watch::{Interruption, Subscription, WatchEvent};
-use crate::node::client::http::Download;
+use crate::http_port::watch::WatchEvent;
 use futures_util::stream;
 use opening::{Opening, Refusal, SILENCE_MAX};
 use raft::util::spawn;

@@ -263,7 +263,7 @@ fn unknown(id: u64) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::client::{Identity, http};
+    use crate::client::{Identity, http};
     use hyper::Method;
 
     #[tokio::test]

@@ -5,14 +5,12 @@ mod changes;
 mod cursor;
 mod event;
 mod feed;
-mod subscription;
 
 pub use changes::{Changes, Event};
 use event::START_OVER;
 pub(crate) use event::WatchEvent;
 pub(crate) use feed::Feed;
 use raft::util::spawn;
-pub(crate) use subscription::{Interruption, Subscription};
 
 use super::error::ApiError;
 use super::slots::HandlerGuard;

@@ -45,7 +45,7 @@ use crate::namesrv::handlers::NodeSettings;
 use crate::namesrv::service::NO_SOURCE;
 use crate::node::data_directory;
 use crate::node::given_settings::{News, Record};
-use crate::node::upstream::{ENVIRONMENT_KEY, UpstreamSettings};
+use crate::node::upstream_source::{ENVIRONMENT_KEY, UpstreamSettings};
 use crate::node::{Listeners, NodeConfig, RunError};
 use crate::remoting::wire::Serialization;
 use crate::security::access::Inherited;

@@ -1,14 +1,9 @@
 //! Where a node learns the addresses of the upstream nameservers: from a setting, or from an address server.
 
-use crate::limits::UPSTREAM_LIST_BYTES_MAX;
-use crate::node::client::{Error, Identity, http, within};
 use crate::util::text;
-use http_body_util::{BodyExt, Limited};
-use hyper::{Method, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use raft::check_address;
 use std::sync::Arc;
-use std::time::Duration;
 
 pub(crate) const LIST_KEY: &str = "rocketmq.namesrv.addr";
 pub(crate) const DOMAIN_KEY: &str = "rocketmq.namesrv.domain";
@@ -16,7 +11,6 @@ pub(crate) const SUBGROUP_KEY: &str = "rocketmq.namesrv.domain.subgroup";
 pub(crate) const ENVIRONMENT_KEY: &str = "productEnvName";
 
 const ADDRESS_SERVER_PORT: u16 = 8080;
-const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// At least one `host:port`.
 pub(crate) type Addresses = Arc<[String]>;
@@ -96,7 +90,7 @@ fn check(address: &str) -> Result<(), String> {
     if is_plain { Ok(()) } else { Err(format!("'{address}' is not host:port")) }
 }
 
-fn parse_list(list: &str) -> Result<Addresses, String> {
+pub(crate) fn parse_list(list: &str) -> Result<Addresses, String> {
     let addresses = text::list(list);
     addresses.iter().try_for_each(|address| check(address))?;
     if addresses.is_empty() { Err("the list is empty".to_owned()) } else { Ok(addresses.into()) }
@@ -105,34 +99,13 @@ fn parse_list(list: &str) -> Result<Addresses, String> {
 /// An HTTP server that lists nameservers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AddressServer {
-    address: String,
-    path: String,
+    pub(crate) address: String,
+    pub(crate) path: String,
 }
 
 impl AddressServer {
-    pub(super) fn url(&self) -> String {
+    pub(crate) fn url(&self) -> String {
         format!("http://{}{}", self.address, self.path)
-    }
-
-    /// Fetches the list, which is the first line of the page that is not blank.
-    pub(super) async fn fetch(&self) -> Result<Addresses, String> {
-        let page = within(FETCH_TIMEOUT, self.page()).await?;
-        let lines = text::lines(&self.url(), &page).unwrap_or_default();
-        let first = lines.iter().map(text::Line::trimmed).find(|line| !line.is_empty()).unwrap_or_default();
-        // The parser's message would quote the page.
-        parse_list(first).map_err(|_| "its first line is not HOST:PORT;…".to_owned())
-    }
-
-    async fn page(&self) -> Result<bytes::Bytes, Error> {
-        let anonymous = Identity::default();
-        let stream = http::connect(&self.address, &anonymous).await?;
-        let request =
-            http::request(stream, &anonymous, &self.address, Method::GET, &self.path, String::new());
-        let (response, _connection) = request.await.map_err(|_| "it sent no HTTP response")?;
-        if response.status() != StatusCode::OK {
-            return Err(format!("it returned {}", response.status()).into());
-        }
-        Ok(Limited::new(response.into_body(), UPSTREAM_LIST_BYTES_MAX).collect().await?.to_bytes())
     }
 }
 

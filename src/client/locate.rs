@@ -1,9 +1,9 @@
 //! Finds a node's HTTP port from its RocketMQ address, and checks that both belong to the same node.
 
-use super::api::StatusView;
+use super::http::Download;
+use super::{Identity, within};
+use crate::http_port::api::StatusView;
 use crate::node::DIRECTORY_ID_KEY;
-use crate::node::client::http::Download;
-use crate::node::client::{Identity, within};
 use crate::node::config::{HTTP_ADDRESS_KEY, HTTP_PORT_DISTANCE, HTTP_PORT_KEY, NODE_ID_KEY};
 use crate::util::dns;
 use futures_util::future::select_ok;

@@ -1,6 +1,6 @@
 //! A client's side of a watch, without the connection: it decodes the stream, and knows where to resume.
 
-use super::WatchEvent;
+use crate::http_port::watch::WatchEvent;
 use std::collections::VecDeque;
 
 /// Maximum length of an event line. The largest event is a route, which fits in a RocketMQ frame.

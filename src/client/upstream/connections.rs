@@ -1,7 +1,7 @@
 //! Sends a lookup to the first upstream nameserver that answers.
 
+use crate::client::{Connection, Error, Identity};
 use crate::limits::{UPSTREAM_CONNECTIONS_MAX, UPSTREAM_REPLY_BYTES_MAX};
-use crate::node::client::{Connection, Error, Identity};
 use crate::remoting::protocol::{Reply, remarks};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::result;

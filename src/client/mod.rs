@@ -1,10 +1,14 @@
-//! Clients for other nameservers, used by commands and by nodes that adopt brokers, replace a pod or forward lookups.
+//! Clients for the ports of our nodes and of other nameservers. Commands and embedders use them, and so do nodes that
+//! adopt brokers, replace a pod or forward lookups.
 
 pub(crate) mod broker;
 pub(crate) mod http;
 mod identity;
+pub(crate) mod locate;
 mod rocketmq;
 mod settings;
+pub(crate) mod subscription;
+pub(crate) mod upstream;
 
 pub use identity::ClientCredentials;
 pub(crate) use identity::{Identity, read_secrets};

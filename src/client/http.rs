@@ -1,6 +1,7 @@
 //! An HTTP client for the nodes' API, with one connection per request.
 
 use super::{Error, Identity, within};
+use crate::http_port::PROGRAM_HEADER;
 use crate::limits::HTTP_RESPONSE_BYTES_MAX;
 use crate::remoting::error_code::{ErrorCode, HTTP_HEADER};
 use crate::security::access::{http_signature, needs_token, reads_tables};
@@ -14,10 +15,6 @@ use raft::BoxedStream;
 use raft::util::spawn;
 use std::time::Duration;
 use tokio_util::task::AbortOnDropHandle;
-
-/// Shows that a request is not from a web page, which cannot set a header that starts with `Sec-`. So commands work under
-/// any name of a node.
-pub(crate) const PROGRAM_HEADER: &str = "sec-program";
 
 /// An HTTP response whose body has been read in full.
 pub(crate) struct HttpResponse {

@@ -1,13 +1,11 @@
-//! `clusterTest`: the client for the nameservers of another environment, the *upstream*. `source` finds their
+//! `clusterTest`: the client for the nameservers of another environment, the *upstream*. `address_server` fetches their
 //! addresses, and `connections` asks them.
 
+mod address_server;
 mod connections;
-mod source;
-
-pub use source::UpstreamSettings;
-pub(crate) use source::{DOMAIN_KEY, ENVIRONMENT_KEY, LIST_KEY, SUBGROUP_KEY, Source};
 
 use crate::namesrv::service::{Lookup, Upstream};
+use crate::node::upstream_source::{AddressServer, Addresses, Source};
 use crate::remoting::protocol::Reply;
 use crate::security::credentials::Credentials;
 use connections::{Connections, Failure};
@@ -15,7 +13,6 @@ use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, WeakShared};
 use parking_lot::Mutex;
 use raft::WarnLimit;
-use source::{AddressServer, Addresses};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -78,7 +75,7 @@ impl UpstreamClient {
 
     /// Fetches the list, and keeps the last good one if that fails.
     async fn refresh(&self, server: &AddressServer) -> bool {
-        let fetched = server.fetch().await;
+        let fetched = address_server::fetch(server).await;
         let (url, before) = (server.url(), self.list.borrow().clone());
         match &fetched {
             Ok(addresses) if before != List::Known(Arc::clone(addresses)) => {

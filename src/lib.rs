@@ -41,7 +41,8 @@
 //! | `controller` | elects the masters of brokers in controller mode |
 //! | `namesrv` | the nameserver's rules, request execution, readiness |
 //! | `rocketmq_port` | connections, back-pressure, drain |
-//! | `node` | configuration, data directory, logging, the handles of a running node |
+//! | `node` | data directory, logging, status, the handles of a running node |
+//! | `config` | settings from flags, the environment and files |
 //! | `http_port` | API, metrics, web page |
 //! | `client` | clients of both ports, and of other nameservers |
 //! | `run`, `embed` | startup and shutdown; the API above |
@@ -57,6 +58,7 @@
 #[doc(hidden)]
 pub mod cli;
 mod client;
+mod config;
 mod controller;
 mod embed;
 #[cfg(any(test, fuzzing))]

@@ -1,7 +1,8 @@
 //! Nodes that `dev` and `chaos` run as child processes. They end with their parent, even after SIGKILL: their
 //! stdin is a pipe whose other end only the parent holds.
 
-use crate::node::{NodeConfig, fit_open_files, raise_open_files};
+use crate::config::NodeConfig;
+use crate::run::open_files::{fit_open_files, raise_open_files};
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{self, PipeReader, PipeWriter};
 use std::path::{Path, PathBuf};

@@ -42,7 +42,7 @@ pub(super) async fn other_client_addresses(node: &Located, target: &Target) -> V
     let Some(list) = sent.await.ok().filter(|response| response.status == StatusCode::OK) else {
         return Vec::new();
     };
-    let mut addresses = crate::node::config::parse_nameservers(&list.body).unwrap_or_default();
+    let mut addresses = crate::config::parse_nameservers(&list.body).unwrap_or_default();
     addresses.retain(|address| {
         node.status.client_address.as_ref() != Some(address) && !target.addresses().contains(address)
     });

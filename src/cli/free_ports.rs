@@ -1,6 +1,6 @@
 //! Blocks of free ports on 127.0.0.1, for the nodes of `dev` and `chaos`.
 
-use crate::node::config::{HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
+use crate::config::{HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
 use crate::rocketmq_port::Port;
 use crate::util::platform::FREE_PORTS;
 use std::net::{Ipv4Addr, TcpListener};

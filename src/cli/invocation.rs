@@ -2,7 +2,7 @@
 
 use super::target::Target;
 use super::{Cli, Command, failure, help, output, serve};
-use crate::node::config::given_home;
+use crate::config::given_home;
 use crate::util::paths;
 use clap::builder::{PathBufValueParser, StringValueParser, TypedValueParser};
 use clap::error::{ContextKind, ContextValue, ErrorKind};

@@ -3,8 +3,8 @@
 use super::cause::Cause;
 use super::http::{self, SURVEY_TIMEOUT};
 use super::{Failure, one_cluster, output, output::Format, target::Target};
+use crate::config::{parse_member, parse_node_id};
 use crate::http_port::api::{MemberChangeRequest, MemberView};
-use crate::node::config::{parse_member, parse_node_id};
 use clap::Subcommand;
 use hyper::Method;
 use indicatif::ProgressBar;

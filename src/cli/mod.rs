@@ -270,7 +270,7 @@ mod tests {
     fn settings_reference_matches_serve_flags() {
         let cli = Cli::command();
         let serve = cli.find_subcommand("serve").unwrap();
-        for (flag, variable) in crate::node::config::settings().filter_map(|setting| setting.flag) {
+        for (flag, variable) in crate::config::settings().filter_map(|setting| setting.flag) {
             let named = serve.get_arguments().find(|argument| {
                 argument.get_long().is_some_and(|long| flag.strip_prefix("--") == Some(long))
             });

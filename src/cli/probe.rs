@@ -1,7 +1,7 @@
 //! `probe`: a health check for containers.
 
 use super::{Failure, http, invocation, output};
-use crate::node::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE};
+use crate::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE};
 use crate::util::text::ascii_punctuation;
 use hyper::{Method, StatusCode};
 use raft::check_address;

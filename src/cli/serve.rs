@@ -2,18 +2,18 @@
 
 use super::target::Addresses;
 use super::{Failure, identity, image, output};
-use crate::node::config::{
+use crate::config::{
     Config, Flags, Members, PropertiesFile, check_listen, check_unknown, drop_in_directory, near_miss,
     parse_advertised, parse_listen, parse_node_id, parse_serialization, settings_help, take_environment,
     take_java_options,
 };
 use crate::node::data_directory::has_cluster;
 use crate::node::logging::{self, LogFormat, Stream};
-use crate::node::raise_open_files;
 use crate::remoting::protocol::properties;
 use crate::remoting::wire::Serialization;
 use crate::rocketmq_port::Listening;
 use crate::run::Launch;
+use crate::run::open_files::raise_open_files;
 use crate::util::text;
 use raft::NodeId;
 use raft::util::{on_thread, spawn};

@@ -2,8 +2,8 @@
 
 use super::client::Client;
 use super::{Failure, export, one_cluster, output, output::Format, target::Target};
-use crate::node::config::{parse_replicated, read_replicated};
-use crate::node::upstream_source::ENVIRONMENT_KEY;
+use crate::config::upstream::ENVIRONMENT_KEY;
+use crate::config::{parse_replicated, read_replicated};
 use crate::remoting::protocol::ReadMode;
 use crate::remoting::wire::codes::request;
 use clap::Subcommand;
@@ -154,7 +154,7 @@ async fn set_unknown(key: &str, value: &str, target: &Target) -> Result<(), Fail
         .await?;
     let why = match now.get(key) {
         Some(held) if held.eq_ignore_ascii_case(value) => return print_set(key, held, target),
-        _ if crate::node::config::settings().any(|setting| setting.key == key) => format!(
+        _ if crate::config::settings().any(|setting| setting.key == key) => format!(
             "{key} is a per-node setting: set it in each node's file and restart the nodes one at a time; nothing was changed"
         ),
         Some(held) => format!("{key} is {held}: the nameserver did not accept '{value}'"),

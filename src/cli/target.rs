@@ -6,7 +6,7 @@
 use super::Failure;
 use super::cause::Cause;
 use super::output::{self, Format};
-use crate::node::config::DEFAULT_PORT;
+use crate::config::DEFAULT_PORT;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
@@ -30,7 +30,7 @@ impl FromStr for Addresses {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let list = crate::node::config::parse_nameservers(text)?;
+        let list = crate::config::parse_nameservers(text)?;
         if list.is_empty() {
             return Err("no address given; expected host:port[,host:port]".to_owned());
         }

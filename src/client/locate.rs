@@ -2,9 +2,9 @@
 
 use super::http::Download;
 use super::{Identity, within};
+use crate::config::DIRECTORY_ID_KEY;
+use crate::config::{HTTP_ADDRESS_KEY, HTTP_PORT_DISTANCE, HTTP_PORT_KEY, NODE_ID_KEY};
 use crate::http_port::api::StatusView;
-use crate::node::DIRECTORY_ID_KEY;
-use crate::node::config::{HTTP_ADDRESS_KEY, HTTP_PORT_DISTANCE, HTTP_PORT_KEY, NODE_ID_KEY};
 use crate::util::dns;
 use futures_util::future::select_ok;
 use hyper::StatusCode;

@@ -3,10 +3,10 @@
 use super::threads::Resources;
 use super::{Error, Node};
 use crate::client::ClientCredentials;
-use crate::node::backup_file;
-use crate::node::config::{
+use crate::config::{
     Config, Flags, NODE_ID_KEY, POD_NAME_KEY, PropertiesFile, parse_listen, parse_replicated, settings,
 };
+use crate::node::backup_file;
 use crate::node::data_directory::{LockedDirectory, REVISION_BUMP, plan_cluster};
 use crate::run::Launch;
 use raft::Member;

@@ -2,7 +2,7 @@
 
 use super::Error;
 use crate::client::{ClientCredentials, Identity};
-use crate::node::config::parse_nameservers;
+use crate::config::parse_nameservers;
 use crate::remoting::wire::{FRAME_MAX_BYTES, RemotingCommand, Serialization, encode_head};
 use bytes::BytesMut;
 use std::fmt::Display;

@@ -1,12 +1,12 @@
 //! What an operator does to a cluster, for the program that embeds one of its nodes.
 
 use super::{Error, Node};
+use crate::config::parse_member;
 use crate::http_port::backup::{self, Backup};
 use crate::http_port::error::ApiError;
 use crate::http_port::membership::{self, MEMBERS_TIMEOUT};
 use crate::node::RunningNode;
 use crate::node::backup_file::{self, PartialFile};
-use crate::node::config::parse_member;
 use crate::remoting::error_code::ErrorCode;
 use crate::security::access::{AuditedRequest, Verdict};
 use futures_util::FutureExt;

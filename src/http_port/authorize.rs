@@ -1,7 +1,8 @@
 //! Authentication for the HTTP port. Every request that always needs a token is audited, and so is every refusal.
 
 use super::host_names::{HostNames, host_of, is_literal};
-use crate::node::{NodeConfig, RunningNode};
+use crate::config::NodeConfig;
+use crate::node::RunningNode;
 use crate::security::access::{AuditedRequest, Verdict, http_signature, needs_token, reads_tables};
 use crate::security::credentials::tokens::Tokens;
 use axum::body::Body;

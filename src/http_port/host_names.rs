@@ -1,7 +1,8 @@
 //! The names under which an HTTP port on loopback answers. A web page can point its own name at loopback (DNS rebinding),
 //! and the browser then lets it read the responses. But the request still carries that name.
 
-use crate::node::{NodeConfig, RunningNode};
+use crate::config::NodeConfig;
+use crate::node::RunningNode;
 use crate::util::address::{canonical_host, is_loopback};
 use crate::util::dns;
 use axum::http::uri::Authority;

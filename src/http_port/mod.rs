@@ -40,7 +40,8 @@ pub(crate) mod watch;
 pub(crate) use host_names::PROGRAM_HEADER;
 pub(crate) use member_lookups::answer_lookup;
 
-use crate::node::{NodeConfig, RunningNode};
+use crate::config::NodeConfig;
+use crate::node::RunningNode;
 use metrics::{DiskUsage, NodeMetrics};
 use slots::ConnectionSlots;
 use std::sync::Arc;

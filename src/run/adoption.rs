@@ -1,9 +1,9 @@
 //! `--adopt-from`: delays serving until every broker of the old nameservers has registered with this cluster.
 
 use crate::client::{Connection, Identity, within};
+use crate::config::Config;
 use crate::namesrv::service::Ready;
 use crate::node::RunningNode;
-use crate::node::config::Config;
 use crate::node::data_directory::ADOPTED_FILE;
 use crate::remoting::protocol::body::brokers_of_cluster_info;
 use crate::remoting::wire::codes::{request, result};

@@ -1,12 +1,13 @@
 //! The tasks that run as long as the node.
 
 use super::{left_behind, publication, sole_sessions};
+use crate::config::NodeConfig;
 use crate::controller::Notice;
 use crate::http_port;
 use crate::namesrv::min_broker_id::{self, MinBrokerIdNotice};
 use crate::namesrv::{event_log, notices};
 use crate::node::peer_queries::Questions;
-use crate::node::{NodeConfig, RunningNode, cluster_events};
+use crate::node::{RunningNode, cluster_events};
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, Stream, StreamExt, stream};
 use raft::util::{Supervisor, join_all};

@@ -1,11 +1,11 @@
 //! Brings the cluster settings that were edited since a node's last start into the cluster, and warns about the others
 //! that differ from the cluster's.
 
+use crate::config::given_settings::Record;
+use crate::config::upstream::ENVIRONMENT_KEY;
 use crate::namesrv::service::{Preparation, Ready};
 use crate::node::RunningNode;
 use crate::node::data_directory::{GIVEN_SETTINGS_FILE, replace_file};
-use crate::node::given_settings::Record;
-use crate::node::upstream_source::ENVIRONMENT_KEY;
 use crate::util::text::shell_word;
 use std::path::Path;
 use std::time::Duration;

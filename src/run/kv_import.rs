@@ -1,7 +1,7 @@
 //! Adds the entries of Java's KV file to a cluster that this node has founded, once.
 
+use crate::config::kv_file::KvImport;
 use crate::node::data_directory::{KV_IMPORTED_FILE, KV_PENDING_FILE, replace_file};
-use crate::node::kv_file::KvImport;
 use crate::node::{RunError, RunningNode};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request, result};

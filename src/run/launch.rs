@@ -3,10 +3,11 @@
 
 use super::Host;
 use super::adoption::OldNameservers;
+use super::open_files::fit_open_files;
 use super::pod::{self, Pod};
 use crate::client::Identity;
-use crate::node::config::Config;
-use crate::node::{Listeners, RunError, RunningNode, fit_open_files};
+use crate::config::Config;
+use crate::node::{Listeners, RunError, RunningNode};
 use crate::util::paths;
 use tokio::sync::oneshot;
 

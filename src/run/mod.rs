@@ -12,6 +12,7 @@ mod host_limits;
 mod kv_import;
 mod launch;
 mod left_behind;
+pub(crate) mod open_files;
 mod pod;
 mod publication;
 mod sole_sessions;
@@ -19,11 +20,12 @@ mod tcp_brokers;
 
 pub(crate) use launch::Launch;
 
+use crate::config::given_settings::{News, Record};
+use crate::config::{DIRECTORY_ID_KEY, NodeConfig};
 use crate::http_port;
 use crate::namesrv::service::Preparation;
 use crate::node::data_directory::{self, DataDirectory};
-use crate::node::given_settings::{News, Record};
-use crate::node::{DIRECTORY_ID_KEY, Listeners, NodeConfig, RunError, RunningNode};
+use crate::node::{Listeners, RunError, RunningNode};
 use crate::rocketmq_port::{ClientPort, dual_stack};
 use crate::security::credentials::{Credentials, TlsMode};
 use assembly::{Assembled, Machine, Parts, assemble};
@@ -181,7 +183,7 @@ async fn start(host: Host, mut config: NodeConfig, mut listeners: Listeners) -> 
         brokers: None,
     };
     let disk_free_bytes = directory.free_bytes.clone();
-    let spare_files = crate::node::spare_files(&config);
+    let spare_files = crate::run::open_files::spare_files(&config);
     let machine = Machine { credentials, http_address, disk_free_bytes, spare_files, consensus: &consensus };
     let assembled = assemble(&config, parts, machine).await?;
     let running = &assembled.running;

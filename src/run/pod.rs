@@ -6,9 +6,9 @@
 //! left off.
 
 use crate::client::{Identity, http, within};
+use crate::config::{Config, POD_ID_STEP};
 use crate::http_port::api::MemberChangeRequest;
 use crate::node::RunError;
-use crate::node::config::{Config, POD_ID_STEP};
 use crate::node::status::{MemberView, StatusView};
 use crate::util::dns;
 use futures_util::StreamExt;

@@ -3,7 +3,7 @@
 use super::backup;
 use super::new_cluster::NewClusterArgs;
 use crate::cli::Failure;
-use crate::node::config::parse_member;
+use crate::config::parse_member;
 use crate::node::data_directory::LockedDirectory;
 use raft::Member;
 use std::path::PathBuf;

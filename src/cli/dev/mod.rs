@@ -6,7 +6,7 @@ mod place;
 use super::Failure;
 use super::child::{self, fitting_connection_limit};
 use super::output;
-use crate::node::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
+use crate::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
 use crate::node::logging::LOG_VARIABLE;
 use crate::util::text::shell_word;
 use futures_util::future::select_all;

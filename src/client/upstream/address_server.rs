@@ -1,8 +1,8 @@
 //! Fetches the list of upstream nameservers from an HTTP server.
 
 use crate::client::{Error, Identity, http, within};
+use crate::config::upstream::{AddressServer, Addresses, parse_list};
 use crate::limits::UPSTREAM_LIST_BYTES_MAX;
-use crate::node::upstream_source::{AddressServer, Addresses, parse_list};
 use crate::util::text;
 use http_body_util::{BodyExt, Limited};
 use hyper::{Method, StatusCode};

@@ -4,8 +4,8 @@
 mod address_server;
 mod connections;
 
+use crate::config::upstream::{AddressServer, Addresses, Source};
 use crate::namesrv::service::{Lookup, Upstream};
-use crate::node::upstream_source::{AddressServer, Addresses, Source};
 use crate::remoting::protocol::Reply;
 use crate::security::credentials::Credentials;
 use connections::{Connections, Failure};

@@ -5,7 +5,7 @@ mod partition;
 
 use super::node::POLL_INTERVAL;
 use super::{Error, Node, NodeBuilder};
-use crate::node::raise_low_open_files;
+use crate::run::open_files::raise_low_open_files;
 use member::Member;
 use partition::Partition;
 use raft::util::join_all;

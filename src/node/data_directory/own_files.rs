@@ -18,7 +18,7 @@ pub(crate) const ADOPTED_FILE: &str = "adopted";
 pub(crate) const KV_PENDING_FILE: &str = "java-kv-pending";
 /// The name of that file afterward.
 pub(crate) const KV_IMPORTED_FILE: &str = "java-kv-imported";
-/// The cluster settings that the node was last given; see [`crate::node::given_settings`].
+/// The cluster settings that the node was last given; see [`crate::config::given_settings`].
 pub(crate) const GIVEN_SETTINGS_FILE: &str = "given-settings";
 /// What the node enforces because the other voters do.
 pub(crate) const INHERITED_ACL_FILE: &str = "inherited-acl";

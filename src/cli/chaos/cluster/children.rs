@@ -6,7 +6,7 @@ use crate::cli::Failure;
 use crate::cli::chaos::history::{Note, Record, Slot};
 use crate::cli::chaos::recorder::{Recorder, lock};
 use crate::cli::child::{self, fitting_connection_limit};
-use crate::node::config::{HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
+use crate::config::{HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
 use crate::util::paths;
 use rustix::process::Signal;
 use std::fs::{self, File};

@@ -11,8 +11,8 @@ pub(super) use network::{Link, Links};
 
 use super::history::Slot;
 use crate::cli::http;
+use crate::config::HTTP_PORT_DISTANCE;
 use crate::http_port::api::{MemberChangeRequest, MemberView};
-use crate::node::config::HTTP_PORT_DISTANCE;
 use hyper::Method;
 use rustix::process::Signal;
 use std::time::Duration;

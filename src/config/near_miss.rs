@@ -35,7 +35,7 @@ fn letters(key: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::config::{Config, Flags, PropertiesFile};
+    use crate::config::{Config, Flags, PropertiesFile};
 
     #[test]
     fn another_case_a_typo_or_a_missing_end_names_the_right_key() {
@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn no_key_of_javas_nameserver_or_broker_is_a_near_miss() {
-        let keys = include_str!("../../../tests/recordings/java-keys.txt")
+        let keys = include_str!("../../tests/recordings/java-keys.txt")
             .lines()
             .filter(|line| !line.starts_with('#'));
         let mut refused = Vec::new();

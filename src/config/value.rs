@@ -82,8 +82,8 @@ pub(crate) fn parse_replicated(key: &str, text: &str) -> Result<Parsed<String>, 
 
 #[cfg(test)]
 mod tests {
-    use crate::node::config::setting::Form;
-    use crate::node::config::{Config, Flags, PropertiesFile, settings};
+    use crate::config::setting::Form;
+    use crate::config::{Config, Flags, PropertiesFile, settings};
 
     fn read(key: &str, path: &str) -> Result<(String, Vec<String>), String> {
         let mut file = PropertiesFile::default();

@@ -1,7 +1,7 @@
 //! Tests for tolerated variations in file encoding and value syntax.
 
 use super::{config, shown};
-use crate::node::config::{Config, Flags, PropertiesFile, parse_replicated};
+use crate::config::{Config, Flags, PropertiesFile, parse_replicated};
 use crate::util::text::{self, tests::saved_forms_with_comments};
 
 /// Returns all settings as `key=value`, and the warnings.

@@ -2,9 +2,9 @@
 //! `WRITE_DOCS=1 cargo test --lib settings_page`.
 
 use super::config;
+use crate::config::setting::{Group, Setting};
+use crate::config::{Config, Flags, java_keys, settings};
 use crate::namesrv::handlers::JAVA_PATHS;
-use crate::node::config::setting::{Group, Setting};
-use crate::node::config::{Config, Flags, java_keys, settings};
 use std::fmt::Write;
 use std::path::Path;
 use storage::settings::{SettingKind, Settings, replicated_settings};
@@ -12,7 +12,7 @@ use storage::settings::{SettingKind, Settings, replicated_settings};
 const INTRODUCTION: &str = "\
 # Settings
 
-This page is generated from `src/node/config/table.rs` and `storage/src/settings.rs` by
+This page is generated from `src/config/table.rs` and `storage/src/settings.rs` by
 `WRITE_DOCS=1 cargo test --workspace --lib settings_page`. Do not edit it.
 
 There are three kinds of settings:

@@ -5,7 +5,7 @@ mod security;
 
 use super::LOG_FILE_KEY;
 use super::setting::{Group, Setting, Slot};
-use crate::node::upstream_source::{DOMAIN_KEY, LIST_KEY, SUBGROUP_KEY};
+use super::upstream::{DOMAIN_KEY, LIST_KEY, SUBGROUP_KEY};
 
 const DAY_S: u64 = 86_400;
 const DAY_MS: u64 = DAY_S * 1000;

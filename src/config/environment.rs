@@ -1,7 +1,7 @@
 //! Settings from environment variables. Every key in the properties file has a corresponding variable.
 
+use super::upstream::ENVIRONMENT_KEY;
 use super::{PropertiesFile, settings};
-use crate::node::upstream_source::ENVIRONMENT_KEY;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use storage::settings::replicated_settings;

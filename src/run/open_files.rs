@@ -1,8 +1,9 @@
 //! The open-file limit, and the share that connections may use. A node that runs out of file descriptors
 //! cannot create a log segment and exits, so some are reserved for the log and for peers.
 
-use super::{NodeConfig, RunError};
+use crate::config::NodeConfig;
 use crate::limits::UPSTREAM_CONNECTIONS_MAX;
+use crate::node::RunError;
 use crate::util::platform::OPEN_MAX;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use storage::log::LogOptions;

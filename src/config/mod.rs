@@ -8,16 +8,20 @@
 mod address;
 mod environment;
 mod file;
+pub(crate) mod given_settings;
 mod help;
 mod java_keys;
 #[cfg(feature = "cli")]
 mod java_launch;
+pub(crate) mod kv_file;
 mod members;
 mod near_miss;
+mod options;
 mod pod;
 mod security;
 mod setting;
 mod table;
+pub(crate) mod upstream;
 mod value;
 
 #[cfg(feature = "cli")]
@@ -36,6 +40,8 @@ pub(crate) use members::parse_member;
 pub(crate) use members::{Members, parse_node_id};
 #[cfg(feature = "cli")]
 pub(crate) use near_miss::near_miss;
+pub(crate) use options::DIRECTORY_ID_KEY;
+pub use options::NodeConfig;
 pub(crate) use pod::POD_ID_STEP;
 pub(crate) use security::check_unknown;
 pub(crate) use table::settings;
@@ -44,9 +50,7 @@ pub(crate) use value::parse_replicated;
 use crate::namesrv::handlers::NodeSettings;
 use crate::namesrv::service::NO_SOURCE;
 use crate::node::data_directory;
-use crate::node::given_settings::{News, Record};
-use crate::node::upstream_source::{ENVIRONMENT_KEY, UpstreamSettings};
-use crate::node::{Listeners, NodeConfig, RunError};
+use crate::node::{Listeners, RunError};
 use crate::remoting::wire::Serialization;
 use crate::security::access::Inherited;
 use crate::security::credentials::TlsMode;
@@ -54,6 +58,7 @@ use crate::util::address::is_loopback;
 use crate::util::text;
 use address::{check_distinct, offset_port};
 use file::Property;
+use given_settings::{News, Record};
 use raft::{Member, NodeId};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -62,6 +67,7 @@ use storage::command::{Change, Name, Origin, UpdateSettings};
 use storage::settings::{SettingKind, Settings};
 use storage::{ClusterVersion, Command};
 use tokio::net::TcpListener;
+use upstream::{ENVIRONMENT_KEY, UpstreamSettings};
 
 /// The key under which code 319 reports the HTTP port.
 pub(crate) const HTTP_PORT_KEY: &str = "httpListenPort";

@@ -1,11 +1,11 @@
 //! A node's parsed and validated settings.
 
-use super::Advertised;
 use super::kv_file::KvImport;
-use super::upstream_source::Source;
+use super::upstream::Source;
 use crate::liveness::LivenessOptions;
 use crate::namesrv::handlers::NodeSettings;
 use crate::namesrv::service::ServiceOptions;
+use crate::node::Advertised;
 use crate::rocketmq_port::ServerOptions;
 use crate::security::credentials::CredentialOptions;
 use raft::{Member, NodeId, SnapshotPolicy, Timing};

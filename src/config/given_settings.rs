@@ -1,7 +1,7 @@
 //! The cluster settings that a node was given, compared with those of its earlier starts. Only a value that has changed
 //! counts, so that an untouched file never undoes `settings set`.
 
-use super::data_directory::GIVEN_SETTINGS_FILE;
+use crate::node::data_directory::GIVEN_SETTINGS_FILE;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fs, io};

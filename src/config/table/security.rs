@@ -1,6 +1,6 @@
 //! Settings for TLS, secrets and access control.
 
-use crate::node::config::setting::{Group, Setting, Slot};
+use crate::config::setting::{Group, Setting, Slot};
 
 pub(super) const SECURITY: &[Setting] = &[
     Setting::text(

@@ -2,9 +2,9 @@
 //! its home directory.
 
 use super::LOG_FILE_KEY;
+use super::kv_file::{KvConfigFile, KvImport};
 use super::{Config, PropertiesFile, environment};
 use crate::node::data_directory::{self, KV_IMPORTED_FILE, KV_PENDING_FILE};
-use crate::node::kv_file::{KvConfigFile, KvImport};
 use crate::util::text::shell_word;
 use crate::util::{paths, text};
 use nix::unistd::{Uid, User};

@@ -36,7 +36,7 @@ COPY --from=binary /out/doc /usr/share/doc/raft-namesrv
 # data directory is the volume. The scripts are written here, because a prebuilt context has only the binary.
 # A pod's `command` bypasses the entry point, so the script is in / too. A WORKDIR would move the data of `serve`.
 # Compose works in /tmp for the sake of `exec`. Unless files are mounted there, a node's relative paths start at /.
-# The last link tells a node that it runs in this image (src/cli/image.rs).
+# The last link tells a node that it runs in this image (src/node/data_directory/image.rs).
 RUN printf '%s\n' '#!/bin/sh' 'exec bash -c '\''exec -a mqnamesrv raft-namesrv "$@"'\'' mqnamesrv "$@"' >/usr/local/bin/mqnamesrv \
  && printf '%s\n' '#!/bin/bash' \
       'if [ "$1" = nameserver ]; then set -- mqnamesrv "${@:2}"; fi' \

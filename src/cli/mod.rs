@@ -24,7 +24,6 @@ mod free_ports;
 mod help;
 mod http;
 mod identity;
-mod image;
 mod invocation;
 mod kv;
 mod man;

@@ -1,13 +1,14 @@
 //! `serve`: runs a node.
 
 use super::target::Addresses;
-use super::{Failure, identity, image, output};
+use super::{Failure, identity, output};
 use crate::config::{
     Config, Flags, Members, PropertiesFile, check_listen, check_unknown, drop_in_directory, near_miss,
     parse_advertised, parse_listen, parse_node_id, parse_serialization, settings_help, take_environment,
     take_java_options,
 };
 use crate::node::data_directory::has_cluster;
+use crate::node::data_directory::image;
 use crate::node::logging::{self, LogFormat, Stream};
 use crate::remoting::protocol::properties;
 use crate::remoting::wire::Serialization;

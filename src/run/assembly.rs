@@ -3,8 +3,8 @@
 
 use super::background::{BackgroundTasks, Outbox};
 use super::consensus_runtime::ConsensusRuntime;
+use super::jobs::{broker_probes, closed_ports};
 use super::tcp_brokers::TcpBrokers;
-use super::{broker_probes, closed_ports};
 use crate::client::upstream::UpstreamClient;
 use crate::config::NodeConfig;
 use crate::controller::Brokers;

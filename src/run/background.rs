@@ -1,6 +1,6 @@
 //! The tasks that run as long as the node.
 
-use super::{left_behind, publication, sole_sessions};
+use super::jobs::{left_behind, publication, sole_sessions};
 use crate::config::NodeConfig;
 use crate::controller::Notice;
 use crate::http_port;

@@ -2,9 +2,9 @@
 //! id, and sends the node's requests to other pods and to old nameservers.
 
 use super::Host;
-use super::adoption::OldNameservers;
+use super::jobs::adoption::OldNameservers;
+use super::jobs::pod::{self, Pod};
 use super::open_files::fit_open_files;
-use super::pod::{self, Pod};
 use crate::client::Identity;
 use crate::config::Config;
 use crate::node::{Listeners, RunError, RunningNode};

@@ -1,21 +1,12 @@
-//! Runs a node on this machine: opens its files, sockets and threads, and hands them to [`assembly`].
+//! Runs a node on this machine: opens its files, sockets and threads, and hands them to [`assembly`]. The work that
+//! goes on beside the ports is in [`jobs`].
 
-mod acl_modes;
-mod adoption;
 pub(crate) mod assembly;
 pub(crate) mod background;
-mod broker_probes;
-mod closed_ports;
 pub(crate) mod consensus_runtime;
-mod given_settings;
-mod host_limits;
-mod kv_import;
+mod jobs;
 mod launch;
-mod left_behind;
 pub(crate) mod open_files;
-mod pod;
-mod publication;
-mod sole_sessions;
 mod tcp_brokers;
 
 pub(crate) use launch::Launch;
@@ -32,6 +23,7 @@ use assembly::{Assembled, Machine, Parts, assemble};
 use background::BackgroundTasks;
 use consensus_runtime::{ConsensusRuntime, adopt};
 use futures_util::future::BoxFuture;
+use jobs::{acl_modes, given_settings, host_limits, kv_import};
 use raft::{PeerNetwork, TcpPeers};
 use std::future::Future;
 use std::net::SocketAddr;

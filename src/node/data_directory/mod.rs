@@ -3,6 +3,8 @@
 
 mod access;
 mod disk_space;
+#[cfg(feature = "cli")]
+pub(crate) mod image;
 mod inspection;
 mod lost_files;
 mod marked_snapshots;

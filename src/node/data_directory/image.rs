@@ -9,19 +9,19 @@ use storage::marker::MARKER_FILE;
 
 /// A symlink to the volume, which only the image has. The image's default command gives it as `--data`, so a node can
 /// tell that command from a user's flag.
-pub(super) const VOLUME_LINK: &str = "/usr/local/share/raft-namesrv-volume";
+pub(crate) const VOLUME_LINK: &str = "/usr/local/share/raft-namesrv-volume";
 /// The working directory in the Compose file. A relative data directory may also be stored under `/`.
 const COMPOSE_DIRECTORY: &str = "/tmp";
 const DEFAULT: &str = "data";
 
 /// Returns whether this process runs in the image.
-pub(super) fn is_present() -> bool {
+pub(crate) fn is_present() -> bool {
     Path::new(VOLUME_LINK).is_symlink()
 }
 
 /// Returns the directory to use for the configured one, and a warning if existing data overrules the usual choice.
 /// Outside the image, that is the configured one.
-pub(super) fn data_directory(configured: &Path, is_default_command: bool) -> (PathBuf, Option<String>) {
+pub(crate) fn data_directory(configured: &Path, is_default_command: bool) -> (PathBuf, Option<String>) {
     let (Ok(volume), Ok(working)) = (fs::read_link(VOLUME_LINK), std::env::current_dir()) else {
         return (configured.to_owned(), None);
     };

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(super) async fn keep_reviewed(running: RunningNode) {
+pub(in crate::run) async fn keep_reviewed(running: RunningNode) {
     loop {
         sleep(REVIEW_INTERVAL).await;
         // While every broker knows several nodes, no node is asked.

@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Replaces the record. A failure does not stop the node, which must also start on a full disk.
-pub(super) async fn store(data: &Path, record: &Record) {
+pub(in crate::run) async fn store(data: &Path, record: &Record) {
     let content = serde_json::to_vec(record).unwrap_or_default();
     if let Err(error) = replace_file(data, GIVEN_SETTINGS_FILE, content).await {
         tracing::warn!(
@@ -29,7 +29,12 @@ pub(super) async fn store(data: &Path, record: &Record) {
 }
 
 /// Proposes the `edited` settings until the cluster has them all. The node serves after the first attempt.
-pub(super) async fn apply(running: &RunningNode, data: &Path, mut record: Record, mut edited: Record) {
+pub(in crate::run) async fn apply(
+    running: &RunningNode,
+    data: &Path,
+    mut record: Record,
+    mut edited: Record,
+) {
     let mut last_failure = String::new();
     while !edited.is_empty() {
         running.catch_up().await;
@@ -76,7 +81,7 @@ async fn propose(running: &RunningNode, key: &str, value: &str) -> Result<(), St
 
 /// Waits until this node is ready, then logs a warning for each setting that differs from the cluster's. A
 /// node of a new cluster becomes ready only after applying the bootstrap commands, so it logs none.
-pub(super) async fn warn_about_others(running: &RunningNode, bootstrap: &[Command]) {
+pub(in crate::run) async fn warn_about_others(running: &RunningNode, bootstrap: &[Command]) {
     if running.service.ready().wait_for(|ready| *ready == Ready::Yes).await.is_err() {
         return;
     }

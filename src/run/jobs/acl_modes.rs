@@ -21,14 +21,14 @@ const INTERVAL_AT_START: Duration = Duration::from_millis(250);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns what the node had inherited when it last ran, which holds until it hears the others.
-pub(super) async fn last_inherited(data: &Path) -> Inherited {
+pub(in crate::run) async fn last_inherited(data: &Path) -> Inherited {
     let path = data.join(INHERITED_ACL_FILE);
     let read = move || serde_json::from_slice(&std::fs::read(path).ok()?).ok();
     on_thread(read).await.ok().flatten().unwrap_or_default()
 }
 
 /// Runs until the task is dropped.
-pub(super) async fn watch(running: RunningNode, data: PathBuf) {
+pub(in crate::run) async fn watch(running: RunningNode, data: PathBuf) {
     let mut others = Others::default();
     let mut states = running.node.state();
     loop {

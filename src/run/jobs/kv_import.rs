@@ -16,12 +16,12 @@ const ATTEMPTS: usize = 3;
 const PUTS_IN_FLIGHT_MAX: usize = 256;
 
 /// Records that the import is due. This must precede the bootstrap, so that a crash after it cannot lose the entries.
-pub(super) async fn begin(data: &Path) -> Result<(), RunError> {
+pub(in crate::run) async fn begin(data: &Path) -> Result<(), RunError> {
     let written = replace_file(data, KV_PENDING_FILE, Vec::new()).await;
     written.map_err(|error| RunError::Failed(format!("cannot write in {}: {error}", data.display())))
 }
 
-pub(super) async fn run(running: &RunningNode, import: &KvImport, data: &Path) {
+pub(in crate::run) async fn run(running: &RunningNode, import: &KvImport, data: &Path) {
     let path = import.path.display();
     running.catch_up().await;
     let outcome = if running.node.is_founder().await {

@@ -15,7 +15,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Publishes the addresses whenever they differ from those in the tables. Runs until the task is dropped.
-pub(super) async fn keep_published(running: RunningNode) {
+pub(in crate::run) async fn keep_published(running: RunningNode) {
     loop {
         let status = running.node.status();
         if status.phase != Phase::Recovered {

@@ -29,7 +29,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// This pod, and how to reach the others.
-pub(super) struct Pod {
+pub(in crate::run) struct Pod {
     /// This pod's entry in `members`: its initial id and its peer address.
     listed: Member,
     /// The HTTP addresses of all pods, including this one, which may become leader before its last step.
@@ -39,7 +39,7 @@ pub(super) struct Pod {
 
 impl Pod {
     /// Returns `None` unless `podName` is set.
-    pub(super) fn of(config: &Config, identity: Identity) -> Option<Self> {
+    pub(in crate::run) fn of(config: &Config, identity: Identity) -> Option<Self> {
         let members = &config.node.members;
         let listed = members.iter().find(|member| member.id == config.node.node_id)?.clone();
         // The pods come from one template, so they have the same ports.
@@ -51,7 +51,7 @@ impl Pod {
 
     /// Assigns the node id. If no leader responds, an empty pod uses its initial id. That is correct for a
     /// bootstrap, and an existing cluster rejects the node because its directory id differs.
-    pub(super) async fn choose_id(&self, config: &mut Config) {
+    pub(in crate::run) async fn choose_id(&self, config: &mut Config) {
         // An unreadable marker, or another pod's, is reported later when the directory is opened.
         let bytes = MarkerFile::read(&SystemFiles, &config.node.data).ok().flatten();
         let marker = bytes.and_then(|bytes| Marker::decode(&bytes).ok());
@@ -80,7 +80,7 @@ impl Pod {
     ///
     /// # Errors
     /// The cluster will never accept the node's id. A restart picks another one.
-    pub(super) async fn become_voter(&self, node: &Node) -> Result<(), RunError> {
+    pub(in crate::run) async fn become_voter(&self, node: &Node) -> Result<(), RunError> {
         let warnings = WarnLimit::new();
         loop {
             tokio::time::sleep(STEP_DELAY).await;
@@ -193,7 +193,7 @@ impl Pod {
 
 /// Checks that the pods can call each other's HTTP API. Otherwise the mistake would surface only when a
 /// volume is lost.
-pub(super) fn check_http(config: &Config, own: &Identity) -> Result<(), String> {
+pub(in crate::run) fn check_http(config: &Config, own: &Identity) -> Result<(), String> {
     let credentials = &config.node.credentials;
     let on_one_host = config.peer_listen.ip().is_loopback();
     let needed = if !on_one_host && config.http_listen.ip().is_loopback() {

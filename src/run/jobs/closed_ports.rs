@@ -12,7 +12,7 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 const DIALS_MAX: usize = 128;
 
 /// Runs until the task is dropped.
-pub(super) async fn keep_dialing(running: RunningNode, targets_max: usize) {
+pub(in crate::run) async fn keep_dialing(running: RunningNode, targets_max: usize) {
     let (RunningNode { liveness, node, brokers, .. }, at_once) = (&running, targets_max.clamp(1, DIALS_MAX));
     loop {
         sleep(ROUND_INTERVAL).await;

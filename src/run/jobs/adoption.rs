@@ -23,7 +23,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 const NAMED_MAX: usize = 5;
 
 /// The nameservers that this node replaces.
-pub(super) struct OldNameservers {
+pub(in crate::run) struct OldNameservers {
     addresses: Vec<String>,
     identity: Identity,
     wait: Duration,
@@ -34,7 +34,7 @@ pub(super) struct OldNameservers {
 
 impl OldNameservers {
     /// Returns `None` if this node has nothing to wait for.
-    pub(super) fn of(config: &Config, identity: Identity) -> Option<Self> {
+    pub(in crate::run) fn of(config: &Config, identity: Identity) -> Option<Self> {
         let addresses = config.adopt_from.clone();
         let adopted_file = config.node.data.join(ADOPTED_FILE);
         if addresses.is_empty() {
@@ -48,7 +48,7 @@ impl OldNameservers {
     }
 
     /// Returns once this node has every broker that the old nameservers list.
-    pub(super) async fn adopt(mut self, running: &RunningNode) {
+    pub(in crate::run) async fn adopt(mut self, running: &RunningNode) {
         let adoption = running.service.adoption();
         // No broker can register before the service is ready. The channel lives as long as the service.
         drop(running.service.ready().wait_for(|ready| *ready != Ready::No).await);

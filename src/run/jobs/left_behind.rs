@@ -20,7 +20,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs until the task is dropped.
-pub(super) async fn watch(running: RunningNode) {
+pub(in crate::run) async fn watch(running: RunningNode) {
     let mut states = running.node.state();
     // The channel lives as long as the node.
     while states.wait_for(|state| state.leader.is_none()).await.is_ok() {

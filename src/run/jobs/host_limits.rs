@@ -18,7 +18,7 @@ const FREE_DESCRIPTORS_MIN: u64 = 8;
 const FREE_INODES_MIN: u64 = 256;
 
 /// Runs until the task is dropped.
-pub(super) async fn watch(running: RunningNode, data: PathBuf) {
+pub(in crate::run) async fn watch(running: RunningNode, data: PathBuf) {
     let raise = |key, text: Option<String>| text.map(|text| running.node.raise_alert(key, text));
     let process = async {
         let mut refused = 0;

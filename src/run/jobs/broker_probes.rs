@@ -24,7 +24,7 @@ const ANSWER_BYTES_MAX: usize = 16 << 10;
 /// Probes start at multiples of this, so that a large fleet needs few wakeups.
 const BATCH_MS: u128 = 100;
 /// A broker that stops for a moment is dialed again while its lasting connection stays open.
-pub(super) const FILES_PER_TARGET: usize = 2;
+pub(in crate::run) const FILES_PER_TARGET: usize = 2;
 
 /// A connection on which the broker has answered.
 struct Link {
@@ -40,7 +40,7 @@ struct Prober {
 }
 
 /// Returns the task. All probes share it, so they cannot occupy more than one thread.
-pub(super) fn start(running: RunningNode, options: ProbeOptions) -> impl Future<Output = ()> {
+pub(in crate::run) fn start(running: RunningNode, options: ProbeOptions) -> impl Future<Output = ()> {
     let mut targets = running.liveness.start_probing(options);
     let prober = Prober { running, options, started: Instant::now(), warnings: WarnLimit::default() };
     async move {

@@ -1,0 +1,13 @@
+//! What a node does on its own, once at its start or for as long as it runs.
+
+pub(super) mod acl_modes;
+pub(super) mod adoption;
+pub(super) mod broker_probes;
+pub(super) mod closed_ports;
+pub(super) mod given_settings;
+pub(super) mod host_limits;
+pub(super) mod kv_import;
+pub(super) mod left_behind;
+pub(super) mod pod;
+pub(super) mod publication;
+pub(super) mod sole_sessions;

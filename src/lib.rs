@@ -46,7 +46,9 @@
 //! | `http_port` | API, metrics, web page |
 //! | `client` | clients of both ports, and of other nameservers |
 //! | `run`, `embed` | startup and shutdown; the API above |
-//! | `cli` | the commands |
+//! | `cli` | the operator's commands |
+//! | `tools` | `dev`, `play`, `bench` and `chaos` |
+//! | `program` | `main`, the table of subcommands, `serve` |
 
 #![forbid(unsafe_code)]
 #![cfg_attr(
@@ -55,8 +57,7 @@
 )]
 
 #[cfg(feature = "cli")]
-#[doc(hidden)]
-pub mod cli;
+mod cli;
 mod client;
 mod config;
 mod controller;
@@ -70,12 +71,17 @@ mod liveness;
 mod namesrv;
 mod node;
 mod peer_messages;
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub mod program;
 mod remoting;
 mod rocketmq_port;
 mod run;
 mod security;
 #[doc(hidden)]
 pub mod test_kit;
+#[cfg(feature = "cli")]
+mod tools;
 mod util;
 
 pub use client::ClientCredentials;

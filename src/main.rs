@@ -6,5 +6,5 @@ mod allocator;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    raft_namesrv::cli::main()
+    raft_namesrv::program::main()
 }

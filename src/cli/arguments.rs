@@ -25,7 +25,7 @@ pub(super) fn whole_seconds(text: &str) -> Result<Duration, String> {
 }
 
 /// Refuses an output path that leads to `input`, or to one of the files with this process's credentials.
-pub(super) fn check_output(output: &Path, input: Option<&Path>) -> Result<(), Failure> {
+pub(crate) fn check_output(output: &Path, input: Option<&Path>) -> Result<(), Failure> {
     let id = |path: &Path| path.metadata().ok().filter(|m| m.is_file()).map(|m| (m.dev(), m.ino()));
     let mut inputs = identity::files().iter().map(Path::new).chain(input);
     match inputs.find(|input| id(input).is_some_and(|input| Some(input) == id(output))) {

@@ -71,12 +71,12 @@ const LINK_TEXTS: &[(&str, &str)] =
     &[("deploy", "deployment"), ("embed", "embedding"), ("restart-brokers", "broker-maintenance")];
 
 #[derive(Debug, clap::Args)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// A name or path, such as lost-quorum or docs/runbooks/lost-quorum.md [default: the index of runbooks]
     page: Option<String>,
 }
 
-pub(super) fn run(args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let wanted = name(args.page.as_deref().unwrap_or("runbooks"));
     let wanted = LINK_TEXTS.iter().find(|(text, _)| *text == wanted).map_or(wanted, |(_, page)| *page);
     let Some(page) = PAGES.iter().find(|page| name(page.path) == wanted) else {

@@ -1,7 +1,7 @@
 //! `drain`: prepares one node for maintenance.
 
 use super::http::{self, SURVEY_TIMEOUT};
-use super::probe::parse_address;
+use super::target::parse_address;
 use super::{Failure, output};
 use crate::http_port::api::StatusView;
 use crate::http_port::fleet::FleetView;

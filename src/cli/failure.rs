@@ -8,19 +8,19 @@ use std::io;
 use std::sync::OnceLock;
 
 /// The name of the command that this process runs.
-pub(super) static COMMAND: OnceLock<String> = OnceLock::new();
+pub(crate) static COMMAND: OnceLock<String> = OnceLock::new();
 
 /// A failed command.
 #[derive(Debug)]
 pub(crate) struct Failure {
     /// What the command attempted and why it failed. Not meant to be parsed.
     pub(crate) message: String,
-    pub(super) exit_code: u8,
-    pub(super) cause: Option<Cause>,
+    pub(crate) exit_code: u8,
+    pub(crate) cause: Option<Cause>,
     /// The status, if the failure is an HTTP response.
-    pub(super) http_status: Option<StatusCode>,
+    pub(crate) http_status: Option<StatusCode>,
     /// A node's failure is the last line of its log, so it uses the log's format.
-    pub(super) log_format: LogFormat,
+    pub(crate) log_format: LogFormat,
 }
 
 impl Failure {
@@ -68,7 +68,7 @@ impl Failure {
         self.cause.is_some_and(Cause::is_unanswered)
     }
 
-    pub(super) fn advice(&self) -> Option<&'static str> {
+    pub(crate) fn advice(&self) -> Option<&'static str> {
         self.cause?.advice(COMMAND.get().map_or("", String::as_str))
     }
 

@@ -1,10 +1,15 @@
 //! Client credentials and TLS trust. These flags apply to all commands.
 
-use super::help::{ADDRESS_FLAGS, CONNECTION_HEADING};
 use super::output;
 use crate::client::{ClientCredentials, Identity};
 use crate::util::text;
 use std::sync::OnceLock;
+
+/// The heading of the flags that say where and how to connect.
+pub(crate) const CONNECTION_HEADING: &str = "Connection options";
+/// The connection flags that each command declares itself. The global ones of [`Args`] follow them
+/// under the same heading.
+pub(crate) const ADDRESS_FLAGS: [&str; 3] = ["addr", "http", "timeout-ms"];
 
 static IDENTITY: OnceLock<Identity> = OnceLock::new();
 static FILES: OnceLock<Vec<String>> = OnceLock::new();
@@ -12,7 +17,7 @@ static FILES: OnceLock<Vec<String>> = OnceLock::new();
 #[derive(Debug, clap::Args)]
 #[group(id = "identity")]
 #[command(next_help_heading = CONNECTION_HEADING, next_display_order = ADDRESS_FLAGS.len())]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// File with a token for the HTTP port, required for changes and backups
     #[arg(long, global = true, env = "RAFT_NAMESRV_TOKEN_FILE", value_name = "FILE")]
     token_file: Option<String>,
@@ -43,7 +48,7 @@ pub(super) struct Args {
 }
 
 /// Returns this process's identity.
-pub(super) fn get() -> &'static Identity {
+pub(crate) fn get() -> &'static Identity {
     IDENTITY.get_or_init(Identity::default)
 }
 
@@ -54,7 +59,7 @@ pub(super) fn files() -> &'static [String] {
 
 impl Args {
     /// Loads the credential files. Called before any command runs.
-    pub(super) fn load(self) -> Result<(), String> {
+    pub(crate) fn load(self) -> Result<(), String> {
         let files = [&self.token_file, &self.secret_key_file, &self.cacert, &self.cert, &self.cert_key];
         FILES.get_or_init(|| files.into_iter().flatten().cloned().collect());
         let credentials = ClientCredentials {

@@ -30,8 +30,8 @@ struct ClusterReport<'a> {
 }
 
 /// The merged cluster view, and the failures of the addresses that did not respond.
-pub(super) struct Survey {
-    pub(super) cluster: ClusterView,
+pub(crate) struct Survey {
+    pub(crate) cluster: ClusterView,
     /// The HTTP addresses of the cluster's nodes that were asked directly, the most up-to-date first.
     pub(super) reporters: Vec<String>,
     unanswered: Vec<Failure>,
@@ -39,7 +39,7 @@ pub(super) struct Survey {
 
 impl Survey {
     /// Queries all addresses concurrently. Fails if none responds.
-    pub(super) async fn take(target: &Target, hash: bool) -> Result<Self, Failure> {
+    pub(crate) async fn take(target: &Target, hash: bool) -> Result<Self, Failure> {
         let timeout = if hash { target.timeout_or(HASH_TIMEOUT) } else { target.timeout() };
         let query = StatusQuery { hash, timeout };
         let mut reports = Vec::new();

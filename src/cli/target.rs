@@ -7,9 +7,11 @@ use super::Failure;
 use super::cause::Cause;
 use super::output::{self, Format};
 use crate::config::DEFAULT_PORT;
+use crate::util::text::ascii_punctuation;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use raft::check_address;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
@@ -24,7 +26,7 @@ pub(crate) const HTTP_SCHEME: &str = "http://";
 
 /// A list of `host:port`, separated by `,` or, as in RocketMQ's tools, by `;`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Addresses(pub(super) Vec<String>);
+pub(crate) struct Addresses(pub(crate) Vec<String>);
 
 impl FromStr for Addresses {
     type Err = String;
@@ -90,7 +92,7 @@ impl Target {
     }
 
     /// Returns the default options for these addresses.
-    pub(super) fn of(addresses: Vec<String>) -> Self {
+    pub(crate) fn of(addresses: Vec<String>) -> Self {
         Self { addr: Addresses(addresses), http: None, json: false, timeout_ms: None }
     }
 
@@ -235,6 +237,12 @@ fn merge_messages(failures: &[Failure]) -> String {
         if addresses.is_empty() { (*text).to_owned() } else { format!("{}: {text}", addresses.join(", ")) }
     };
     merged.iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// Parses one `host:port`.
+pub(crate) fn parse_address(text: &str) -> Result<String, String> {
+    let text = ascii_punctuation(text);
+    check_address(&text).map(|()| text)
 }
 
 #[cfg(test)]

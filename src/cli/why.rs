@@ -215,7 +215,7 @@ fn print_records(view: &HistoryView) -> Result<(), Failure> {
 }
 
 /// Formats a time in UTC, or as raw milliseconds from the year 10000 on.
-pub(super) fn time(unix_ms: u64) -> String {
+pub(crate) fn time(unix_ms: u64) -> String {
     // A cluster's initial settings must be byte-identical on every node, so they have no timestamp.
     if unix_ms == 0 {
         return "bootstrap".to_owned();

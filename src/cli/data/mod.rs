@@ -1,10 +1,10 @@
 //! Commands that back up, verify and restore a cluster's data. Only `backup` contacts a running node;
 //! the others work on files.
 
-pub(super) mod backup;
+pub(crate) mod backup;
 mod backup_directory;
 mod new_cluster;
-pub(super) mod recover;
+pub(crate) mod recover;
 mod report;
-pub(super) mod restore;
-pub(super) mod verify;
+pub(crate) mod restore;
+pub(crate) mod verify;

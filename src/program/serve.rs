@@ -1,0 +1,281 @@
+//! `serve`: runs a node.
+
+use crate::cli::target::Addresses;
+use crate::cli::{Failure, identity, output};
+use crate::config::{
+    Config, Flags, Members, PropertiesFile, check_listen, check_unknown, drop_in_directory, near_miss,
+    parse_advertised, parse_listen, parse_node_id, parse_serialization, settings_help, take_environment,
+    take_java_options,
+};
+use crate::node::data_directory::has_cluster;
+use crate::node::data_directory::image;
+use crate::node::logging::{self, LogFormat, Stream};
+use crate::remoting::protocol::properties;
+use crate::remoting::wire::Serialization;
+use crate::rocketmq_port::Listening;
+use crate::run::Launch;
+use crate::run::open_files::raise_open_files;
+use crate::util::text;
+use raft::NodeId;
+use raft::util::{on_thread, spawn};
+use rustix::fs::Mode;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
+use tokio_util::task::AbortOnDropHandle;
+
+pub(super) const DATA_VARIABLE: &str = "RAFT_NAMESRV_DATA";
+
+/// Flags of `serve`. They override the `-c` file.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = settings_help())]
+pub(crate) struct Args {
+    /// Properties file with Java and raft-namesrv settings, which are listed at the end of --help
+    #[arg(short = 'c', long = "config", env = "RAFT_NAMESRV_CONFIG", value_name = "FILE")]
+    pub(super) config: Option<PathBuf>,
+    /// Set a property as in Java, such as -Dtls.config.file=FILE; overrides the file and the environment
+    #[arg(short = 'D', value_name = "KEY=VALUE")]
+    properties: Vec<String>,
+    /// Secret shared by all nodes; other users of this host can see flags, so prefer -DpeerSecretFile=FILE
+    #[arg(long, env = "RAFT_NAMESRV_PEER_SECRET", hide_env_values = true, value_name = "SECRET")]
+    peer_secret: Option<String>,
+    /// Print this node's settings, and the cluster settings that it was given, in properties format and exit
+    #[arg(short = 'p', long = "print-config")]
+    print: bool,
+    /// ID of this node, 1 or higher [default: 1, or the ID of the only member]
+    #[arg(long, env = "RAFT_NAMESRV_NODE_ID", value_name = "N", value_parser = unquoted(parse_node_id))]
+    node_id: Option<NodeId>,
+    /// Data directory for the log, the snapshots and the node's identity [default: ./data]
+    #[arg(long, env = DATA_VARIABLE, value_name = "DIR")]
+    data: Option<PathBuf>,
+    /// RocketMQ listen address, for brokers and clients; port 0 picks a free port [default: 0.0.0.0:9876]
+    #[arg(long, env = "RAFT_NAMESRV_LISTEN", value_name = "HOST:PORT", value_parser = unquoted(check_listen))]
+    listen: Option<String>,
+    /// Peer listen address, for the other nodes [default: the RocketMQ port + 100]
+    #[arg(long, env = "RAFT_NAMESRV_PEER_LISTEN", value_name = "HOST:PORT", value_parser = unquoted(check_listen))]
+    peer_listen: Option<String>,
+    /// HTTP listen address, for health checks, metrics and the API [default: the RocketMQ port + 200 on
+    /// loopback]
+    #[arg(long, env = "RAFT_NAMESRV_HTTP_LISTEN", value_name = "HOST:PORT", value_parser = unquoted(check_listen))]
+    http_listen: Option<String>,
+    /// Address at which clients reach this node, such as a published container port [default: the listen
+    /// address]
+    #[arg(long, env = "RAFT_NAMESRV_ADVERTISE_ADDRESS", value_name = "HOST:PORT", value_parser = unquoted(parse_advertised))]
+    advertise_address: Option<String>,
+    /// Address at which operators reach the HTTP port [default: the HTTP listen address]
+    #[arg(long, env = "RAFT_NAMESRV_ADVERTISE_HTTP_ADDRESS", value_name = "HOST:PORT", value_parser = unquoted(parse_advertised))]
+    advertise_http_address: Option<String>,
+    /// Members of a new cluster, identical on every node: 1=HOST:PEERPORT,2=… [default: only this node]
+    #[arg(long, env = "RAFT_NAMESRV_MEMBERS", value_name = "LIST", value_parser = unquoted(Members::from_str))]
+    members: Option<Members>,
+    /// Nameservers that this cluster replaces, HOST:PORT;…: a new node is not ready until all their brokers have registered
+    #[arg(long, env = "RAFT_NAMESRV_ADOPT_FROM", value_name = "ADDRESSES", value_parser = unquoted(Addresses::from_str))]
+    adopt_from: Option<Addresses>,
+    /// Header format of responses: json, or rocketmq for binary [default: json]
+    #[arg(long, env = "ROCKETMQ_SERIALIZE_TYPE", value_parser = unquoted(parse_serialization), value_name = "TYPE")]
+    serialize_type: Option<Serialization>,
+    /// Log format; RAFT_NAMESRV_LOG sets the level: warn, info (the default) or debug, or
+    /// info,openraft=warn to include the Raft library
+    #[arg(long, env = "RAFT_NAMESRV_LOG_FORMAT", value_enum, default_value = "text")]
+    log_format: LogFormat,
+    /// Whether the program was started as `mqnamesrv`.
+    #[arg(skip)]
+    pub(super) is_drop_in: bool,
+    /// Warnings about the arguments and the environment, held until logging has started.
+    #[arg(skip)]
+    pub(super) warnings: Vec<String>,
+}
+
+/// Reads a value as in the settings file. Docker's `--env-file` passes quotes on.
+fn unquoted<T>(parse: fn(&str) -> Result<T, String>) -> impl Fn(&str) -> Result<T, String> + Clone {
+    move |value| parse(text::undecorated(value))
+}
+
+/// Runs a node until SIGTERM or Ctrl-C.
+///
+/// # Errors
+/// Fails if the data or settings are invalid, a port cannot be bound, or Raft or the disk fails. Each case
+/// has its own exit code.
+pub(crate) async fn run(args: Args) -> Result<(), Failure> {
+    crate::tools::child::exit_with_parent();
+    let log_format = args.log_format;
+    serve(args).await.map_err(|failure| Failure { log_format, ..failure })
+}
+
+async fn serve(args: Args) -> Result<(), Failure> {
+    let print = args.print;
+    let log_format = args.log_format;
+    let (is_default_command, is_drop_in) = (args.is_default_of_image(), args.is_drop_in);
+    let (mut config, variables) = args.config()?;
+    // `dev` and `chaos` know where their nodes' files are.
+    if !crate::tools::child::is_child() {
+        let (data, warning) = image::data_directory(&config.node.data, is_default_command);
+        config.node.data = data;
+        config.warnings.extend(warning);
+    }
+    config.take_java_kv_file(is_drop_in).map_err(Failure::refused)?;
+    if print {
+        if let Err(why) = config.compare_with_last_start().and_then(|()| config.check_security()) {
+            config.warnings.push(format!("a node would not start: {why}"));
+        }
+        for warning in &config.warnings {
+            output::warning(warning);
+        }
+        let of_node = config.shown();
+        let of_node = of_node.iter().map(|(key, value)| (*key, value.as_str()));
+        let of_cluster = config.replicated.iter().map(|(key, value)| (&**key, &**value));
+        let file = properties::write(of_node.chain(of_cluster));
+        return Ok(output::text(String::from_utf8_lossy(&file).trim_end_matches('\n'))?);
+    }
+    let mut launch = Launch::prepare(config, identity::get().clone()).await?;
+    launch.host.is_temporary = crate::tools::child::has_temporary_data();
+    let _logging = logging::start(log_format, launch.config.node.node_id).map_err(Failure::arguments)?;
+    // Make new files private: the log contains everything that brokers and operators have written.
+    let umask = rustix::process::umask(Mode::RWXG | Mode::RWXO);
+    let node = &launch.config.node;
+    // The nodes of `dev` and `chaos` may have inherited the setting of a real one.
+    if !launch.config.log_file.is_empty() && !crate::tools::child::is_child() {
+        #[allow(clippy::useless_conversion, reason = "a mode has 16 bits on macOS")]
+        logging::file::start(
+            launch.config.log_file.as_ref(),
+            &node.data,
+            umask.as_raw_mode().into(),
+            log_format,
+        );
+    }
+    let _ignoring = ignore_hangups().map_err(|e| Failure::refused(format!("cannot ignore SIGHUP: {e}")))?;
+    launch.log_warnings();
+    check_variables(variables, &launch.config.node.data).map_err(Failure::refused)?;
+    log_settings(&launch.config)?;
+    let listeners = launch.bind()?;
+    let serialization = launch.config.node.server.serialization;
+    let running = launch.run(listeners, raise_open_files(), crate::cli::stop_signal(), |running| {
+        spawn(print_boot_line(running.server.listening(), serialization, log_format));
+    });
+    Ok(running.await?)
+}
+
+/// Given the variables that match no setting, reports those that match no flag either, as likely typos.
+fn check_variables(mut variables: Vec<String>, data: &Path) -> Result<(), String> {
+    fn reads(command: &clap::Command, name: &str) -> bool {
+        command.get_arguments().any(|argument| argument.get_env().is_some_and(|known| known == name))
+            || command.get_subcommands().any(|command| reads(command, name))
+    }
+    let program = <super::Cli as clap::CommandFactory>::command();
+    variables.retain(|name| name != logging::LOG_VARIABLE && !reads(&program, name));
+    variables.iter().try_for_each(|name| check_unknown(name))?;
+    if let Some(why) = variables.iter().find_map(|name| near_miss(name)).filter(|_| !has_cluster(data)) {
+        return Err(why);
+    }
+    if !variables.is_empty() {
+        tracing::warn!("unknown environment variables are ignored: {}", variables.join(", "));
+    }
+    Ok(())
+}
+
+/// Prints Java's boot line when the node first listens. Scripts wait for this line before they connect.
+async fn print_boot_line(
+    mut listening: watch::Receiver<Listening>,
+    serialization: Serialization,
+    format: LogFormat,
+) {
+    if listening.wait_for(|now| *now == Listening::Yes).await.is_ok() {
+        let line = format!("The Name Server boot success. serializeType={serialization}");
+        // Containers and systemd merge stdout and stderr into one log.
+        let line =
+            if format == LogFormat::Json { logging::json_line(tracing::Level::INFO, &line) } else { line };
+        logging::file::copy(Stream::Stdout, &format!("{line}\n"));
+        // A closed or full stdout must not stop or block the node.
+        drop(on_thread(move || output::line(&line)).await);
+    }
+}
+
+/// Logs non-default settings at info level and the rest at debug level. `-p` prints all of them.
+fn log_settings(config: &Config) -> Result<(), Failure> {
+    let defaults = Config::new(Flags::default(), PropertiesFile::default()).map_err(Failure::refused)?;
+    let defaults = defaults.shown();
+    let shown = config.shown();
+    let listed = |is_default: bool| {
+        let settings = shown.iter().filter(|setting| defaults.contains(setting) == is_default);
+        settings.map(|(key, value)| format!(" {key}={value}")).collect::<String>()
+    };
+    tracing::info!("starting raft-namesrv {}{}", env!("CARGO_PKG_VERSION"), listed(false));
+    tracing::debug!("settings at their defaults:{}", listed(true));
+    Ok(())
+}
+
+/// Ignores SIGHUP, which would otherwise kill the node when a terminal closes or a script requests a reload.
+fn ignore_hangups() -> io::Result<AbortOnDropHandle<()>> {
+    let mut hangups = signal(SignalKind::hangup())?;
+    let ignoring = async move {
+        while hangups.recv().await.is_some() {
+            tracing::info!("SIGHUP is ignored: settings are read only at startup");
+        }
+    };
+    Ok(AbortOnDropHandle::new(spawn(ignoring)))
+}
+
+impl Args {
+    /// Merges all sources of settings. Also returns the `RAFT_NAMESRV_` variables that match no setting.
+    pub(super) fn config(mut self) -> Result<(Config, Vec<String>), Failure> {
+        let mut file = match &self.config {
+            Some(path) => PropertiesFile::read(path).map_err(Failure::refused)?,
+            None => PropertiesFile::default(),
+        };
+        take_java_options(&mut file, self.is_drop_in);
+        let variables = take_environment(&mut file, std::env::vars_os()).map_err(Failure::refused)?;
+        self.put_properties(&mut file)?;
+        if self.is_default_of_image() {
+            // That flag is not the user's, so it yields to the variable that it has hidden, and to the settings.
+            let variable = std::env::var_os(DATA_VARIABLE).filter(|value| !value.is_empty());
+            self.data = variable.map(PathBuf::from).or(self.data.filter(|_| !file.has("dataDirectory")));
+        }
+        let is_in_javas_home =
+            self.is_drop_in && self.data.is_none() && !file.has("dataDirectory") && !image::is_present();
+        let warnings = std::mem::take(&mut self.warnings);
+        let mut config = Config::new(self.flags()?, file).map_err(Failure::refused)?;
+        config.warnings.extend(warnings);
+        if is_in_javas_home {
+            config.node.data = drop_in_directory(&config.node.data, config.listen.port());
+        }
+        Ok((config, variables))
+    }
+
+    fn is_default_of_image(&self) -> bool {
+        self.data.as_deref() == Some(Path::new(image::VOLUME_LINK))
+    }
+
+    fn put_properties(&self, file: &mut PropertiesFile) -> Result<(), Failure> {
+        if let Some(secret) = &self.peer_secret {
+            file.put("peerSecret", secret, "--peer-secret".to_owned());
+        }
+        for property in &self.properties {
+            let (key, text) = property
+                .split_once('=')
+                .ok_or_else(|| Failure::arguments("-D expects KEY=VALUE".to_owned()))?;
+            file.put(key, text, "-D".to_owned());
+        }
+        file.take_tls_file().map_err(Failure::refused)
+    }
+
+    fn flags(self) -> Result<Flags, Failure> {
+        // Not a usage error, after which a supervisor would give up: the name may resolve later.
+        let resolve = |address: Option<String>| {
+            address.as_deref().map(parse_listen).transpose().map_err(Failure::refused)
+        };
+        Ok(Flags {
+            node_id: self.node_id,
+            data: self.data,
+            listen: resolve(self.listen)?,
+            peer_listen: resolve(self.peer_listen)?,
+            http_listen: resolve(self.http_listen)?,
+            advertise_address: self.advertise_address,
+            advertise_http_address: self.advertise_http_address,
+            members: self.members,
+            adopt_from: self.adopt_from.map(|addresses| addresses.0),
+            serialization: self.serialize_type,
+        })
+    }
+}

@@ -1,0 +1,64 @@
+//! Nodes that `dev` and `chaos` run as child processes. They end with their parent, even after SIGKILL: their
+//! stdin is a pipe whose other end only the parent holds.
+
+use crate::config::NodeConfig;
+use crate::run::open_files::{fit_open_files, raise_open_files};
+use rustix::process::{Pid, Signal, kill_process};
+use std::io::{self, PipeReader, PipeWriter};
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+use tokio::process::{Child, Command};
+
+/// Marks a child. Its value is the directory to delete if the parent dies, or empty.
+const CHILD_VARIABLE: &str = "_RAFT_NAMESRV_CHILD";
+
+/// Returns the command for a node, without arguments. `temporary` is deleted if this process is killed.
+pub(super) fn command(program: &Path, temporary: Option<&Path>) -> io::Result<Command> {
+    static LIFELINE: LazyLock<io::Result<(PipeReader, PipeWriter)>> = LazyLock::new(io::pipe);
+    let (lifeline, _) = LIFELINE.as_ref().map_err(io::Error::other)?;
+    let mut command = Command::new(program);
+    command.stdin(lifeline.try_clone()?).env(CHILD_VARIABLE, temporary.unwrap_or(Path::new("")));
+    // Ctrl-C must reach only the parent, which decides when the nodes stop.
+    command.process_group(0).kill_on_drop(true);
+    Ok(command)
+}
+
+/// Returns whether this process is from [`command`].
+pub(crate) fn is_child() -> bool {
+    std::env::var_os(CHILD_VARIABLE).is_some()
+}
+
+/// Returns whether this process is from [`command`], with a `temporary` directory.
+pub(crate) fn has_temporary_data() -> bool {
+    std::env::var_os(CHILD_VARIABLE).is_some_and(|directory| !directory.is_empty())
+}
+
+/// In a process from [`command`], starts a thread that exits once the parent is gone.
+pub(crate) fn exit_with_parent() {
+    let Some(temporary) = std::env::var_os(CHILD_VARIABLE) else { return };
+    // A paused node must run to notice.
+    #[cfg(target_os = "linux")]
+    let _best_effort = rustix::process::set_parent_process_death_signal(Some(Signal::CONT));
+    std::thread::spawn(move || {
+        drop(io::copy(&mut io::stdin(), &mut io::sink()));
+        // A node that still runs may add a file while the directory is being emptied.
+        let is_refilled = |error: io::Error| error.kind() == io::ErrorKind::DirectoryNotEmpty;
+        while !temporary.is_empty() && std::fs::remove_dir_all(&temporary).is_err_and(is_refilled) {}
+        std::process::exit(1);
+    });
+}
+
+pub(super) fn signal(child: &Child, signal: Signal) {
+    if let Some(pid) = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)) {
+        let _already_gone = kill_process(pid, signal);
+    }
+}
+
+/// Returns a flag that lowers `connectionsMax` to fit the open-file limit. Without it, every node would log a
+/// warning that is irrelevant here.
+pub(super) fn fitting_connection_limit() -> Option<String> {
+    let mut config = NodeConfig::new(1, PathBuf::new());
+    fit_open_files(&mut config, raise_open_files()).ok()??;
+    let is_unset = std::env::var_os("RAFT_NAMESRV_CONNECTIONS_MAX").is_none();
+    is_unset.then(|| format!("-DconnectionsMax={}", config.server.limits.connections))
+}

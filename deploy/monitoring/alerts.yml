@@ -9,7 +9,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}."
-          description: "Start the node. If its data is lost, see docs/runbooks/replace-a-node.md."
+          description: "Start the node. If its data is lost, see docs/runbooks/members.md."
 
       - alert: NamesrvAllDown
         expr: |
@@ -71,7 +71,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The tables of {{ $labels.instance }} differ from those of another node."
-          description: "Keep both data directories, then replace the node that disagrees with the majority; see docs/runbooks/replace-a-node.md."
+          description: "Keep both data directories, then replace the node that disagrees with the majority; see docs/runbooks/members.md."
 
       - alert: NamesrvProposalsFailing
         expr: |

@@ -132,7 +132,7 @@ impl NodeBuilder {
     /// Writes a new cluster with the contents of a backup into the data directory, which must be empty or missing.
     /// This node is its only member. [`NodeBuilder::members`] only gives its address, which is otherwise the one that it
     /// listens on. Start it, and [add](Node::add_member)
-    /// the others under ids that the old cluster never used. Do not restore them too: each would be a cluster of its own.
+    /// the others, which may keep their ids. Do not restore them too: each would be a cluster of its own.
     ///
     /// The backup may come from [`Node::backup`] or from the command `backup`. Stop the old cluster first. Call
     /// this only for the first start: a later one would be refused.

@@ -31,7 +31,7 @@ test('an alert links to its runbook', async (t) => {
   for (const [key, advice] of [
     ['credentials-peer-secret-2', 'Replace the file.'],
     ['newer', 'own text says what to do'],
-    ['unreachable-3', 'replace it (raft-namesrv docs replace-a-node)'],
+    ['unreachable-3', 'replace it (raft-namesrv docs members)'],
   ]) {
     await open('nodes');
     await page.locator('.notice', { hasText: key }).getByRole('link', { name: 'Runbook' }).click();

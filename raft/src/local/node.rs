@@ -103,7 +103,7 @@ impl LocalNode {
         let text = format!(
             "node {id} has diverged from the cluster and stopped serving: {evidence}. Keep a copy of its \
              data directory, which may hold writes that the others lack, and replace the node \
-             (`raft-namesrv docs replace-a-node`)"
+             (`raft-namesrv docs members`)"
         );
         self.alerts.raise(AlertKey::StateOf(id), text);
     }

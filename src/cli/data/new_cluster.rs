@@ -59,8 +59,8 @@ impl NewClusterArgs {
             "{data} now holds a new cluster with node {id} as its only member. Start it with its usual ports and settings:"
         ));
         report.note(format!("  raft-namesrv serve --node-id {id} --data {data} --members {id}={address}"));
-        report.note("Do not repeat this command for the other nodes: each would form a separate cluster. Start them with empty");
-        report.note("directories, then run `members add` and `members promote` (`raft-namesrv docs backup`). Those need");
+        report.note("Do not repeat this command for the other nodes: each would form a separate cluster. Start them with their");
+        report.note("usual settings on empty directories, then run `members add --promote` (`raft-namesrv docs backup`). That needs");
         report.note(format!("a token: `raft-namesrv token NAME --add-to {data}/{TOKENS_FILE}` creates one."));
         Ok(cluster_id)
     }

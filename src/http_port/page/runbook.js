@@ -1,4 +1,4 @@
-// What to do about one alert: its row in docs/runbooks/alerts.md, and the runbooks that the row links to.
+// What to do about one alert: its section in docs/runbooks/alerts.md, and the runbooks that its advice links to.
 
 /** @import { Content, Context } from './types.js' */
 import { get } from './api.js';
@@ -15,11 +15,10 @@ async function load() {
 }
 
 /**
- * In the table, N stands for a node's ID and USE for a purpose.
- * @type {(cell: Element, key: string) => boolean}
+ * In a section's title, N stands for a node's ID and USE for a purpose.
+ * @type {(title: Element, key: string) => boolean}
  */
-const names = (cell, key) => [...cell.querySelectorAll('code')]
-  .some(({ innerHTML: pattern }) => new RegExp(`^${pattern.replace('USE', '.+').replace(/N$/, '\\d+')}$`).test(key));
+const names = ({ innerHTML: pattern }, key) => new RegExp(`^${pattern.replace('USE', '.+').replace(/N$/, '\\d+')}$`).test(key);
 
 /**
  * Copies a part of a runbook. The page lacks the rest of the manual, so a link becomes the command that prints its target.
@@ -54,9 +53,9 @@ function linked(runbooks, link) {
 
 /** @type {(runbooks: Document, key: string) => Content} */
 function runbook(runbooks, key) {
-  const rows = [...runbooks.querySelectorAll('[id="alerts.md"] tr')];
-  const [, meaning, advice] = rows.find((row) => names(row.children[0], key))?.children ?? [];
-  if (!advice) return paragraph("There is no runbook for this alert. The alert's own text says what to do.");
+  const meaning = [...runbooks.querySelectorAll('[id="alerts.md"] h3')].find((title) => names(title, key))?.nextElementSibling;
+  const advice = meaning?.nextElementSibling;
+  if (!meaning || !advice) return paragraph("There is no runbook for this alert. The alert's own text says what to do.");
   return [
     paragraph(contentOf(meaning)), heading('What to do'), paragraph(contentOf(advice)),
     [...advice.querySelectorAll('a')].map((link) => linked(runbooks, link)),

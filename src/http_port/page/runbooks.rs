@@ -4,19 +4,19 @@ use crate::util::manual::{Page, page};
 use pulldown_cmark::{Options, Parser, html};
 use std::io;
 
-/// The table of alerts, and the runbooks that it links to.
+/// The alerts, and the runbooks that they link to.
 const RUNBOOKS: [Page; 11] = [
     page!("runbooks/alerts.md"),
     page!("runbooks/backup.md"),
     page!("runbooks/data-directory.md"),
     page!("runbooks/kept-brokers.md"),
     page!("runbooks/lost-quorum.md"),
+    page!("runbooks/members.md"),
     page!("runbooks/move-controller.md"),
     page!("runbooks/move-from-java.md"),
     page!("runbooks/move-nodes.md"),
-    page!("runbooks/old-builds.md"),
-    page!("runbooks/replace-a-node.md"),
     page!("runbooks/slow-node.md"),
+    page!("runbooks/upgrade.md"),
 ];
 
 /// Returns an `article` for each, with its file name as the id.

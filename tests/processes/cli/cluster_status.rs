@@ -8,7 +8,9 @@ use serde_json::Value;
 fn dead_voter_is_shown_and_its_alert_can_be_acknowledged() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = cluster(dir.path());
-    let [list, ack, unack] = commands_of("alerts.md", &[("a.example:9876", &nodes[0].at())]);
+    let [list, explain, ack, unack] = commands_of("alerts.md", &[("a.example:9876", &nodes[0].at())]);
+    let advice = until_exits(0, &explain);
+    assert!(advice.starts_with("# unreachable-N\n") && advice.matches("\n#").count() == 0, "{advice}");
     until_listed(&nodes);
     let shown = healthy(&nodes[1]);
     assert_eq!(shown["failureTolerance"], 1);

@@ -102,12 +102,12 @@ fn serve_with(command: &str, peers: &str) -> Node {
 }
 
 #[test]
-fn the_runbook_replaces_a_lost_node() {
+fn the_runbook_replaces_adds_and_removes_a_node() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = cluster(dir.path());
     until_listed(&nodes);
     nodes.pop();
-    let peers = free_address();
+    let (peers, added) = (free_address(), free_address());
     let data = dir.path().join("new");
     let replaced = [
         ("/var/lib/raft-namesrv", data.to_str().unwrap()),
@@ -115,14 +115,31 @@ fn the_runbook_replaces_a_lost_node() {
         ("a.example:9976", &nodes[0].peers()),
         ("b.example:9976", &nodes[1].peers()),
         ("d.example:9976", &peers),
+        ("e.example:9976", &added),
     ];
-    let [serve, replace, check] = commands_of("replace-a-node.md", &replaced);
+    let [serve, replace, check, serve_more, add, check_more, transfer, rehearse, remove] =
+        commands_of("members.md", &replaced);
     nodes.push(serve_with(&serve, &peers));
     let waits = until_prints(5, &format!("status --http {}", nodes[2].http()), "members promote 4");
     assert!(!waits.contains("members remove"), "{waits}");
     until_exits(0, &replace);
     until_prints(0, &check, "the failure of one voter is tolerated");
     until_listed(&nodes);
+
+    nodes.push(serve_with(&serve_more.replace("/new ", "/added "), &added));
+    until_exits(0, &add);
+    until_exits(0, &check_more);
+    until("the new node is a voter", || status(&nodes[3])["role"] == "voter");
+    until_listed(&nodes);
+
+    until_exits(0, &format!("transfer --to 5 -n {}", nodes[0].at()));
+    until_exits(0, &transfer);
+    until_exits(0, &rehearse);
+    until_listed(&nodes);
+    until_exits(0, &remove);
+    nodes.pop();
+    until_listed(&nodes);
+    assert_eq!(healthy(&nodes[0])["failureTolerance"], 1);
 }
 
 #[test]

@@ -40,9 +40,12 @@ fn troubleshooting_explains_a_route_and_collects_a_bundle() {
     let mut page = Transcript::of("docs/troubleshoot.md", dir.path());
     use_nodes(&mut page, &nodes);
     page.run("raft-namesrv status", "healthy");
+    page.run("raft-namesrv status", "leader");
     page.run("raft-namesrv why", "orders new on broker-a");
     page.run("raft-namesrv route", "the same as");
     page.run("raft-namesrv route", "broker-a");
+    page.run("raft-namesrv brokers", "broker-a");
+    page.run("raft-namesrv why", "broker-a");
     page.run("raft-namesrv debug bundle", "");
     assert!(dir.path().join("bundle.tar.gz").exists());
 }

@@ -48,7 +48,6 @@ pub(crate) fn add_the_others(hosts: &Hosts, first: Node) {
         fs::remove_dir_all(hosts.data(host)).unwrap();
         let node = section.serve(host);
         section.repeat("members add");
-        section.repeat("members promote");
         node
     });
     section.repeat("status");

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # The Debian package in a container that runs systemd: built, installed, started, killed, backed up, upgraded and purged.
+# Then the steps of docs/deployment.md, with the tarball in three such containers.
 #   scripts/package-test.sh [--keep | --help]
 # --keep  leave the working folder, with the package
 # Runs as root and installs what is missing (scripts/install-build-deps.sh containers package). BIN names the server's
@@ -7,12 +8,14 @@
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 . "$repository/tests/scripts/packaged.sh"
+. "$repository/tests/scripts/deploy-steps.sh"
 . "$repository/tests/environments/containers.sh"
 
 prepare package "$@"
 cleanup() {
   [ "$checks_failed" -eq 0 ] || on_host journalctl --no-pager --lines 30 || true
-  docker rm --force host >/dev/null 2>&1 || true
+  docker rm --force host "${machines[@]}" >/dev/null 2>&1 || true
+  docker network rm machines >/dev/null 2>&1 || true
   end_containers
 }
 trap cleanup EXIT
@@ -24,12 +27,13 @@ build_package() {
     --deb-revision "$1" --output "$work/packages/$1.deb"
 }
 
+# boot NAME [OPTION...]
 # Not privileged, so that this systemd leaves the machine's kernel settings alone. It only needs control groups to write.
 boot() {
-  docker run --detach --name host --env container=docker --cap-add SYS_ADMIN --security-opt apparmor=unconfined \
-    --cgroupns private --tmpfs /run --tmpfs /run/lock --volume "$work/packages:/packages:ro" debian:bookworm-systemd \
+  docker run --detach --name "$1" "${@:2}" --env container=docker --cap-add SYS_ADMIN --security-opt apparmor=unconfined \
+    --cgroupns private --tmpfs /run --tmpfs /run/lock --volume "$work/packages:/packages:ro" debian:bookworm-host \
     sh -c 'umount --recursive /sys/fs/cgroup && mount -t cgroup2 none /sys/fs/cgroup && exec /lib/systemd/systemd' \
-    && eventually 60 prints '^(running|degraded)' on_host systemctl is-system-running
+    && eventually 60 prints '^(running|degraded)' docker exec "$1" systemctl is-system-running
 }
 
 on_host() { docker exec host "$@"; }
@@ -86,9 +90,9 @@ check '  whose links are valid' links_are_valid "$work/files/usr/share/doc/raft-
 check '  it has the licenses' has_licenses "$work/files/usr/share/doc/raft-namesrv"
 check '  and depends on the C library' prints libc6 dpkg-deb --field "$work/packages/1.deb" Depends
 check_packaged_scripts "$work/files/usr"
-check 'a base image with systemd is imported' import_base_image bookworm-systemd --include=systemd
+check 'a base image with systemd is imported' import_base_image bookworm-host --include=systemd,sudo
 go_on
-check 'systemd boots' boot
+check 'systemd boots' boot host
 check 'the package installs' on_host apt-get install --yes /packages/1.deb
 go_on
 check '  and starts nothing' prints '^inactive$' unit ActiveState
@@ -148,4 +152,6 @@ check '  and keeps its data' on_host test -s /var/lib/raft-namesrv/marker
 check '  and the backups' backups_are "$before"
 check '  but stops the timer' prints '^inactive$' backup_unit timer
 check '  and disables it' on_host test ! -L /etc/systemd/system/timers.target.wants/raft-namesrv-backup.timer
+
+check_deploy_steps
 summary

@@ -3,7 +3,7 @@
 use super::read;
 
 /// Commands that `cargo test` does not run, by prefix, each with the reason.
-pub(super) const EXCEPTIONS: [(&str, &str); 10] = [
+pub(super) const EXCEPTIONS: [(&str, &str); 11] = [
     ("cargo install ", "it makes a release build; CI runs it"),
     ("cargo test ", "it is this test suite"),
     ("docker compose ", "it needs a Docker daemon; scripts/compose-test.sh runs it"),
@@ -14,6 +14,7 @@ pub(super) const EXCEPTIONS: [(&str, &str); 10] = [
     ("mqbroker ", "it needs Java and RocketMQ's distribution"),
     ("scripts/chaos/", "the scripts limit failover times, which fails on a busy machine; CI runs them"),
     ("scripts/query.sh play-topic-0 --compose", "it needs a Docker daemon; scripts/compose-test.sh runs it"),
+    ("sudo ", "it needs root and systemd; scripts/package-test.sh runs it"),
 ];
 
 /// One command from a page.

@@ -103,7 +103,6 @@ fn deployment_starts_a_cluster_takes_a_backup_and_kills_a_node() {
     let mut page = Transcript::of("docs/deployment.md", dir.path());
     page.export("RAFT_NAMESRV_HTTP_TRUST_LOOPBACK=false");
     page.replace("/var/lib/raft-namesrv", "data-1");
-    page.replace("/var/backups/raft-namesrv", "backups");
     for (name, host) in ["a", "b", "c"].iter().zip(&hosts) {
         page.replace(&format!("{name}.example:9876"), &host.client);
         page.replace(&format!("{name}.example:9976"), &host.peer);
@@ -111,26 +110,27 @@ fn deployment_starts_a_cluster_takes_a_backup_and_kills_a_node() {
     }
     page.run("(umask 077; head", "");
     page.replace("sudo ", "");
-    page.run("sudo install", "");
-    let serve = page.next("raft-namesrv serve").command;
-    let [first, _second, _third] = hosts.each_ref().map(|host| page.serve(&serve, host));
+    let text = super::read("docs/deployment.md");
+    let settings = text.split_once("```properties\n").unwrap().1.split_once("```").unwrap().0;
+    let serve = |page: &Transcript, id: usize| {
+        let own = settings.replace("nodeId=1", &format!("nodeId={id}")).replace("/etc/raft-namesrv/", "");
+        let own = own.replace("/var/lib/raft-namesrv", &format!("data-{id}"));
+        assert!(page.shell(&format!("echo '{own}' > {id}.properties")).status().unwrap().success());
+        page.serve(&format!("raft-namesrv serve -c {id}.properties"), &hosts[id - 1])
+    };
+    let [first, _second, _third] = [1, 2, 3].map(|id| serve(&page, id));
     page.run("raft-namesrv status", "the failure of one voter is tolerated");
-    page.run("(umask 077; raft-namesrv token", "");
+    page.run("(umask 077; sudo raft-namesrv token", "");
     page.run("raft-namesrv backup", "");
     until_prints(0, &format!("backup show {}/first.backup", dir.path().display()), "revision");
-    page.run("sudo install", "");
-    page.run("raft-namesrv backup --dir", "");
 
     page.run_export("NAMESRV_ADDR");
     let mut play = page.spawn("raft-namesrv play");
     page.replace("$!", &play.0.id().to_string());
     page.run("raft-namesrv route", "play-broker-0");
-    page.replace("PID", &first.pid().to_string());
-    page.run("kill -9", "");
-    // Waits for the process to end.
     drop(first);
     page.run("raft-namesrv route", "play-broker-0");
-    let _restarted = page.serve(&serve, &hosts[0]);
+    let _restarted = serve(&page, 1);
     page.run("raft-namesrv status", "the failure of one voter is tolerated");
     page.run("kill", "");
     until("play exits", || play.0.try_wait().unwrap().is_some());

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # docs/runbooks/upgrade.md with two builds: a cluster of the former build takes writes and is upgraded node by node.
 # The state hashes must agree while the builds are mixed, and the controller must fail a broker over afterward.
-# Then the ways from 0.1.0 in docs/runbooks/old-builds.md.
+# Then the ways from 0.1.0 in docs/runbooks/upgrade.md.
 #   scripts/upgrade-test.sh [REVISION]
 # REVISION  what the former build is made from (default: the last release)
 # FORMER_BIN and FIRST_BIN name binaries of those two builds instead. The exit code is that of the test.

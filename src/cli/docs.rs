@@ -58,7 +58,6 @@ const PAGES: &[Page] = pages![
     "runbooks/move-from-java.md",
     "runbooks/move-from-java.zh-CN.md",
     "runbooks/move-nodes.md",
-    "runbooks/old-builds.md",
     "runbooks/slow-node.md",
     "runbooks/upgrade.md",
     "security.md",

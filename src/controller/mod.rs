@@ -445,7 +445,7 @@ impl Controller {
 pub(crate) fn why_off(table: &RouteInfo) -> String {
     if table.settings().enables_controller() {
         format!(
-            "the controller needs cluster version {}; see `raft-namesrv docs old-builds`",
+            "the controller needs cluster version {}; see `raft-namesrv docs upgrade`",
             ClusterVersion::OLDEST_SERVED
         )
     } else {

@@ -1,4 +1,4 @@
-//! The ways from release 0.1.0, whose cluster version this build no longer serves: `docs/runbooks/old-builds.md`.
+//! The ways from release 0.1.0, whose cluster version this build no longer serves: `docs/runbooks/upgrade.md`.
 
 use crate::cluster::partitions::until_states_are_equal;
 use crate::operator::{address_list, until_exits};

@@ -1,39 +1,83 @@
 //! Nodes that `dev` and `chaos` run as child processes. They end with their parent, even after SIGKILL: their
 //! stdin is a pipe whose other end only the parent holds.
 
+use crate::cli::Failure;
 use crate::config::NodeConfig;
 use crate::run::open_files::{fit_open_files, raise_open_files};
 use rustix::process::{Pid, Signal, kill_process};
+use std::ffi::OsString;
 use std::io::{self, PipeReader, PipeWriter};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
+use std::time::Duration;
 use tokio::process::{Child, Command};
+use tokio::time::timeout;
 
 /// Marks a child. Its value is the directory to delete if the parent dies, or empty.
 const CHILD_VARIABLE: &str = "_RAFT_NAMESRV_CHILD";
+/// A node that has not stopped by then is killed.
+const STOP_WAIT: Duration = Duration::from_secs(60);
 
-/// Returns the command for a node, without arguments. `temporary` is deleted if this process is killed.
-pub(super) fn command(program: &Path, temporary: Option<&Path>) -> io::Result<Command> {
-    static LIFELINE: LazyLock<io::Result<(PipeReader, PipeWriter)>> = LazyLock::new(io::pipe);
-    let (lifeline, _) = LIFELINE.as_ref().map_err(io::Error::other)?;
-    let mut command = Command::new(program);
-    command.stdin(lifeline.try_clone()?).env(CHILD_VARIABLE, temporary.unwrap_or(Path::new("")));
-    // Ctrl-C must reach only the parent, which decides when the nodes stop.
-    command.process_group(0).kill_on_drop(true);
-    Ok(command)
+/// What differs between child nodes.
+pub(super) struct ChildNode<'a> {
+    pub(super) id: u64,
+    pub(super) data: &'a Path,
+    pub(super) listen: &'a str,
+    pub(super) members: &'a str,
+    /// Is deleted if this process is killed.
+    pub(super) temporary: Option<&'a Path>,
 }
 
-/// Returns whether this process is from [`command`].
+impl ChildNode<'_> {
+    /// Returns the command that runs the node.
+    pub(super) fn command(&self, program: &Path) -> io::Result<Command> {
+        static LIFELINE: LazyLock<io::Result<(PipeReader, PipeWriter)>> = LazyLock::new(io::pipe);
+        let (lifeline, _) = LIFELINE.as_ref().map_err(io::Error::other)?;
+        let Self { id, data, listen, members, temporary } = self;
+        let mut data_flag = OsString::from("--data=");
+        data_flag.push(data);
+        let mut command = Command::new(program);
+        command
+            .args(["serve".into(), format!("--node-id={id}").into(), data_flag])
+            .args([format!("--listen={listen}"), format!("--members={members}")])
+            .args(["-DhttpTrustLoopback=true", "-DenableControllerInNamesrv=true"])
+            .args(fitting_connection_limit());
+        command.stdin(lifeline.try_clone()?).env(CHILD_VARIABLE, temporary.unwrap_or(Path::new("")));
+        // Ctrl-C must reach only the parent, which decides when the nodes stop.
+        command.process_group(0).kill_on_drop(true);
+        Ok(command)
+    }
+}
+
+/// Returns the path of this program. Call it once, because it gives no usable path after a build has replaced the file.
+pub(super) fn program() -> Result<PathBuf, Failure> {
+    std::env::current_exe()
+        .map_err(|e| Failure::refused(format!("cannot find this program to start nodes: {e}")))
+}
+
+/// Sends a signal, and waits until the node has exited.
+pub(super) async fn stop(child: &mut Child, by: Signal) -> Result<(), String> {
+    signal(child, by);
+    // A paused node cannot handle SIGTERM.
+    signal(child, Signal::CONT);
+    if timeout(STOP_WAIT, child.wait()).await.is_err() {
+        drop(child.kill().await);
+        return Err(format!("did not stop within {} s", STOP_WAIT.as_secs()));
+    }
+    Ok(())
+}
+
+/// Returns whether this process is a [`ChildNode`].
 pub(crate) fn is_child() -> bool {
     std::env::var_os(CHILD_VARIABLE).is_some()
 }
 
-/// Returns whether this process is from [`command`], with a `temporary` directory.
+/// Returns whether this process is a [`ChildNode`], with a `temporary` directory.
 pub(crate) fn has_temporary_data() -> bool {
     std::env::var_os(CHILD_VARIABLE).is_some_and(|directory| !directory.is_empty())
 }
 
-/// In a process from [`command`], starts a thread that exits once the parent is gone.
+/// In a [`ChildNode`], starts a thread that exits once the parent is gone.
 pub(crate) fn exit_with_parent() {
     let Some(temporary) = std::env::var_os(CHILD_VARIABLE) else { return };
     // A paused node must run to notice.
@@ -56,7 +100,7 @@ pub(super) fn signal(child: &Child, signal: Signal) {
 
 /// Returns a flag that lowers `connectionsMax` to fit the open-file limit. Without it, every node would log a
 /// warning that is irrelevant here.
-pub(super) fn fitting_connection_limit() -> Option<String> {
+fn fitting_connection_limit() -> Option<String> {
     let mut config = NodeConfig::new(1, PathBuf::new());
     fit_open_files(&mut config, raise_open_files()).ok()??;
     let is_unset = std::env::var_os("RAFT_NAMESRV_CONNECTIONS_MAX").is_none();

@@ -1,6 +1,6 @@
 //! `dev --json`: a cluster that a test in any language controls through stdin and stdout.
 
-use super::{Args, NodeProcess, has_booted, members, start, write_pid_file};
+use super::{Args, NodeProcess, has_booted, start, write_pid_file};
 use crate::cli::{Failure, http, output};
 use crate::tools::child;
 use raft::util::{on_thread, spawn};
@@ -124,8 +124,7 @@ impl Fixture<'_> {
     }
 
     async fn start(&mut self, id: u16) -> Result<(), String> {
-        let mut node =
-            start(self.program, self.args, id, &members(self.args)).map_err(|failure| failure.message)?;
+        let mut node = start(self.program, self.args, id).map_err(|failure| failure.message)?;
         write_pid_file(&mut node, &self.args.data);
         let booted = node.child.stdout.take().map(|stdout| spawn(has_booted(stdout)));
         self.nodes.push(node);

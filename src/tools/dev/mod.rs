@@ -3,7 +3,7 @@
 mod fixture;
 mod place;
 
-use super::child::{self, fitting_connection_limit};
+use super::child::{self, ChildNode};
 use crate::cli::Failure;
 use crate::cli::output;
 use crate::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
@@ -85,8 +85,7 @@ impl Drop for PidFile {
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     output::end_with_reader();
     let (args, _place) = &place::choose(args)?;
-    let program = std::env::current_exe()
-        .map_err(|e| Failure::refused(format!("cannot find this program to start nodes: {e}")))?;
+    let program = child::program()?;
     let restart = signal(SignalKind::user_defined1())
         .map_err(|e| Failure::refused(format!("cannot handle SIGUSR1: {e}")))?;
     let mut nodes = Vec::new();
@@ -133,9 +132,8 @@ pub(super) async fn stop_signal() {
 /// Starts the nodes and waits for their boot lines. The wait is bounded, because a node that is new to an
 /// existing cluster is not ready until it has been added.
 async fn boot(program: &Path, args: &Args, nodes: &mut Vec<NodeProcess>) -> Result<(), Failure> {
-    let members = members(args);
     for id in 1..=args.nodes {
-        nodes.push(start(program, args, id, &members)?);
+        nodes.push(start(program, args, id)?);
     }
     let mut booted = JoinSet::new();
     for node in nodes.iter_mut() {
@@ -179,32 +177,25 @@ fn members(args: &Args) -> String {
     (1..=args.nodes).map(member).collect::<Vec<_>>().join(",")
 }
 
-fn start(program: &Path, args: &Args, id: u16, members: &str) -> Result<NodeProcess, Failure> {
+fn start(program: &Path, args: &Args, id: u16) -> Result<NodeProcess, Failure> {
     let port = args.port + id - 1;
     let address = format!("127.0.0.1:{port}");
     let http_address = format!("127.0.0.1:{}", port + HTTP_PORT_DISTANCE);
     // The restart command must work in any directory.
     let data =
         std::path::absolute(&args.data).unwrap_or_else(|_| args.data.clone()).join(format!("node-{id}"));
-    let mut flags = vec![
-        "serve".to_owned(),
-        format!("--node-id={id}"),
-        format!("--data={}", data.display()),
-        format!("--listen={address}"),
-        format!("--members={members}"),
-        "-DhttpTrustLoopback=true".to_owned(),
-        "-DenableControllerInNamesrv=true".to_owned(),
-    ];
-    flags.extend(fitting_connection_limit());
-    let words: Vec<_> = flags.iter().map(|flag| shell_word(flag)).collect();
-    let command_line = format!("{} {}", shell_word(&program.to_string_lossy()), words.join(" "));
+    let temporary = args.temporary.then_some(&*args.data);
+    let node = ChildNode { id: id.into(), data: &data, listen: &address, members: &members(args), temporary };
+    let mut command =
+        node.command(program).map_err(|e| Failure::refused(format!("cannot start node {id}: {e}")))?;
+    let words = [program.as_os_str()].into_iter().chain(command.as_std().get_args());
+    let command_line = words.map(|word| shell_word(&word.to_string_lossy())).collect::<Vec<_>>().join(" ");
     let failed = |e| Failure::refused(format!("cannot start node {id} ({command_line}): {e}"));
-    let mut command = child::command(program, args.temporary.then_some(&*args.data)).map_err(failed)?;
     if std::env::var_os(LOG_VARIABLE).is_none() {
         // Keep the nodes' logs from drowning out this command's output.
         command.env(LOG_VARIABLE, "warn");
     }
-    let child = command.args(&flags).stdout(Stdio::piped()).spawn().map_err(failed)?;
+    let child = command.stdout(Stdio::piped()).spawn().map_err(failed)?;
     Ok(NodeProcess { id, address, http_address, command_line, child, pid_file: None })
 }
 
@@ -284,7 +275,7 @@ fn restart_missing(program: &Path, args: &Args, nodes: &mut Vec<NodeProcess>) ->
         if nodes.iter().any(|node| node.id == id) {
             continue;
         }
-        let mut node = start(program, args, id, &members(args))?;
+        let mut node = start(program, args, id)?;
         if let Some(mut stdout) = node.child.stdout.take() {
             spawn(async move { tokio::io::copy(&mut stdout, &mut tokio::io::sink()).await });
         }
@@ -305,13 +296,6 @@ fn report_exit(node: &NodeProcess, status: std::io::Result<ExitStatus>, can_rest
     drop(output::text(&text));
 }
 
-async fn stop_all(nodes: Vec<NodeProcess>) {
-    join_all(nodes.into_iter().map(stop_node)).await;
-}
-
-async fn stop_node(mut node: NodeProcess) {
-    child::signal(&node.child, Signal::TERM);
-    // A paused node cannot handle SIGTERM.
-    child::signal(&node.child, Signal::CONT);
-    drop(node.child.wait().await);
+async fn stop_all(mut nodes: Vec<NodeProcess>) {
+    join_all(nodes.iter_mut().map(|node| child::stop(&mut node.child, Signal::TERM))).await;
 }

@@ -6,7 +6,7 @@ use crate::cli::Failure;
 use crate::config::{HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
 use crate::tools::chaos::history::{Note, Record, Slot};
 use crate::tools::chaos::recorder::{Recorder, lock};
-use crate::tools::child::{self, fitting_connection_limit};
+use crate::tools::child::{self, ChildNode};
 use crate::util::paths;
 use rustix::process::Signal;
 use std::fs::{self, File};
@@ -14,18 +14,14 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 use tokio::process::Child;
-use tokio::time::timeout;
 
-const STOP_WAIT: Duration = Duration::from_secs(60);
 /// The exit code of a node that cannot listen.
 const CANNOT_LISTEN: i32 = 3;
 /// The parent of the nodes' data directories.
 const DATA: &str = "data";
 
 pub(in crate::tools::chaos) struct Children {
-    /// Looked up once, because the lookup gives no usable path after a build has replaced the file.
     program: PathBuf,
     ports: Ports,
     directory: PathBuf,
@@ -46,8 +42,7 @@ impl Children {
         directory: &Path,
         recorder: Arc<Recorder>,
     ) -> Result<Self, Failure> {
-        let program = std::env::current_exe()
-            .map_err(|e| Failure::refused(format!("cannot find this program to start nodes: {e}")))?;
+        let program = child::program()?;
         // The run would start its nodes on such a directory, and then delete it.
         let mut entries = fs::read_dir(directory.join(DATA)).into_iter().flatten().flatten();
         if let Some(entry) = entries.find(|entry| entry.file_name().as_encoded_bytes().starts_with(b"node-"))
@@ -101,21 +96,17 @@ impl Children {
         let spawn = || {
             self.network.open(slot)?;
             let log = File::options().create(true).append(true).open(self.log(node.id))?;
-            let mut command = child::command(&self.program, None)?;
+            let (data, listen) = (&self.data_of(node.id), &self.ports.node(slot, 0).to_string());
+            let child = ChildNode { id: node.id, data, listen, members: &members, temporary: None };
+            let mut command = child.command(&self.program)?;
             // Inside a pod, these describe the real node, and would lead the run's brokers to it.
             for name in ["POD_NAME", "ADVERTISE_ADDRESS", "ADVERTISE_HTTP_ADDRESS", "ADOPT_FROM"] {
                 command.env_remove(format!("RAFT_NAMESRV_{name}"));
             }
             command
-                .args(["serve", "-DhttpTrustLoopback=true", "-DenableControllerInNamesrv=true"])
-                .args(["-DdivertFromFrozenMasters=true", "--data"])
-                .arg(self.data_of(node.id))
-                .arg(format!("--node-id={}", node.id))
-                .arg(format!("--members={members}"))
-                .arg(format!("--listen={}", self.ports.node(slot, 0)))
+                .arg("-DdivertFromFrozenMasters=true")
                 .arg(format!("--peer-listen={}", self.ports.node(slot, PEER_PORT_DISTANCE)))
                 .arg(format!("--http-listen={}", self.ports.node(slot, HTTP_PORT_DISTANCE)))
-                .args(fitting_connection_limit())
                 .stdout(log.try_clone()?)
                 .stderr(log)
                 .spawn()
@@ -133,12 +124,8 @@ impl Children {
     /// Sends a signal and waits until the node has exited.
     pub(super) async fn stop(&self, slot: Slot, signal: Signal) -> Result<(), String> {
         self.reap();
-        self.signal(slot, signal);
         let Some(mut process) = lock(&self.nodes)[slot - 1].process.take() else { return Ok(()) };
-        if timeout(STOP_WAIT, process.wait()).await.is_err() {
-            drop(process.kill().await);
-            return Err(format!("node {slot} did not stop within {} s", STOP_WAIT.as_secs()));
-        }
+        child::stop(&mut process, signal).await.map_err(|why| format!("node {slot} {why}"))?;
         self.network.close(slot).await;
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! A simulated broker. Like a real one, it keeps a connection to every nameserver, and registers with each.
 
+use super::rhythm::{Due, Rhythm};
 use super::{Connection, Identity, within};
 use crate::remoting::broker_requests::{BrokerHeader, TopicTable};
 use crate::remoting::protocol::remarks;
@@ -13,7 +14,7 @@ use std::time::Duration;
 use storage::command::DataVersion;
 use storage::runtime::{Runtime, SystemRuntime};
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 const RECONNECT_DELAY: Duration = Duration::from_millis(200);
@@ -160,29 +161,20 @@ impl Broker {
     async fn run_session(&self, address: &str) -> Result<Phase, String> {
         let Options { identity, timeout: limit, period, .. } = &*self.options;
         let mut connection = Connection::open_within(*limit, address, identity).await?;
-        let mut states = self.state.subscribe();
-        let mut registered_at: Option<Instant> = None;
+        let mut rhythm = Rhythm::new(self.state.subscribe(), *period, self.options.heartbeat_interval());
         loop {
-            let state = states.borrow_and_update().clone();
-            match state.phase {
-                Phase::Dead => return Ok(Phase::Dead),
-                Phase::Hung => {}
-                Phase::Leaving => {
-                    return self
-                        .call(&mut connection, address, self.header.unregister())
-                        .await
-                        .map(|()| Phase::Leaving);
+            let (due, state) = rhythm.next().await;
+            match (state.phase, due) {
+                (Phase::Dead, _) => return Ok(Phase::Dead),
+                (Phase::Hung, _) => {}
+                (Phase::Leaving, _) => {
+                    self.call(&mut connection, address, self.header.unregister()).await?;
+                    return Ok(Phase::Leaving);
                 }
-                Phase::Alive if registered_at.is_some_and(|at| at.elapsed() < *period) => {
+                (Phase::Alive, Due::Heartbeat) => {
                     within(*limit, async { Ok(connection.send(&self.header.heartbeat()).await?) }).await?;
                 }
-                Phase::Alive => {
-                    self.register(&mut connection, address, state).await?;
-                    registered_at = Some(Instant::now());
-                }
-            }
-            if timeout(self.options.heartbeat_interval(), states.changed()).await.is_ok() {
-                registered_at = None;
+                (Phase::Alive, Due::Registration) => self.register(&mut connection, address, state).await?,
             }
         }
     }

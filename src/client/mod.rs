@@ -5,6 +5,7 @@ pub(crate) mod broker;
 pub(crate) mod http;
 mod identity;
 pub(crate) mod locate;
+pub(crate) mod rhythm;
 mod rocketmq;
 mod settings;
 pub(crate) mod subscription;

@@ -3,6 +3,7 @@
 use super::{GroupState, Observation, QUEUES, Replica, Role, Shared, TIMEOUT};
 use crate::cli::Failure;
 use crate::cli::client::Client;
+use crate::client::rhythm::Rhythm;
 use crate::controller::SyncStateSet;
 use crate::remoting::broker_requests::{BrokerHeader, TopicTable};
 use crate::remoting::wire::RemotingCommand;
@@ -97,16 +98,16 @@ impl Process {
     }
 
     async fn keep_registered(&self, client: &mut Client) -> Result<(), Failure> {
-        let mut changes = self.replica().process.subscribe();
+        // Heartbeats have their own connection, so that a slow registration cannot cause a failover.
+        let mut rhythm = Rhythm::new(self.replica().process.subscribe(), REGISTER_EVERY, REGISTER_EVERY);
         loop {
-            let process = *changes.borrow_and_update();
+            let (_, process) = rhythm.next().await;
             let id = self.replica().store.lock().id;
             if let Some((role, id)) = process.role.zip(id).filter(|_| process.is_running) {
                 let command = client.numbered(self.registration(role, id));
                 let is_ok = client.call(&command).await?.code == result::SUCCESS;
                 (self.shared.options.observer)(Observation::Registered { is_ok });
             }
-            drop(timeout(REGISTER_EVERY, changes.changed()).await);
         }
     }
 

@@ -1,6 +1,7 @@
 //! Simulated brokers. Like real ones, each sends to every node, whatever state that node is in.
 
 use super::session::{RunContext, Session};
+use crate::client::rhythm::{Due, Rhythm};
 use crate::tools::chaos::history::{Broker, BrokerEvent, Record, Request, Route, route_of};
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -8,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 /// The number of master/slave pairs. With this many, one death every three seconds stays below the mass
@@ -220,19 +221,19 @@ impl Brokers {
 /// Keeps a broker registered with one node.
 async fn register(
     mut session: Session,
-    mut state: watch::Receiver<Broker>,
+    state: watch::Receiver<Broker>,
     silence: CancellationToken,
 ) -> Session {
+    let mut rhythm = Rhythm::new(state, 2 * BEAT, BEAT);
     let mut acknowledged: Option<Broker> = None;
-    while !silence.is_cancelled() {
-        let broker = state.borrow_and_update().clone();
+    while let Some((due, broker)) = silence.run_until_cancelled(rhythm.next()).await {
+        if due == Due::Heartbeat {
+            session.heartbeat(&broker).await;
+            continue;
+        }
         let incremental =
             acknowledged.is_some_and(|last| last.epoch == broker.epoch && last.queues < broker.queues);
         let op = session.call(Request::Register { broker: broker.clone(), incremental }).await;
-        if timeout(BEAT, state.changed()).await.is_err() {
-            session.heartbeat(&broker).await;
-            drop(timeout(BEAT, state.changed()).await);
-        }
         acknowledged = op.is_ok().then_some(broker);
     }
     session

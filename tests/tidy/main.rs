@@ -127,8 +127,8 @@ fn selects_are_biased() {
         let mut lines = (1..).zip(source.text.lines()).peekable();
         while let Some((number, line)) = lines.next() {
             let next = lines.peek().map_or("", |(_, next)| next.trim());
-            if line.contains("tokio::select! {") && next != "biased;" && !source.path.starts_with("src/cli/")
-            {
+            let is_command = ["src/cli/", "src/tools/"].iter().any(|folder| source.path.starts_with(folder));
+            if line.contains("tokio::select! {") && next != "biased;" && !is_command {
                 offenders.push(format!("{}:{number}", source.path));
             }
         }

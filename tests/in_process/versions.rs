@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command as Program;
 use std::time::Duration;
-use storage::command::ClusterEvent;
+use storage::command::{Cause, ClusterEvent};
 use storage::command::{DataVersion, Origin, PutKv, QueueConfig, RetireNode};
 use storage::controller::GroupPhase;
 use storage::files::{Files, SystemFiles};
-use storage::outcome::Event;
+use storage::outcome::{Event, RemovedBy};
 use storage::route_info::{BrokerKey, PermissionOverride, Section};
 use storage::user::Role;
 use storage::{Change, ClusterVersion, Command, RouteInfo};
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 const FORMER: ClusterVersion = ClusterVersion::EIGHTH;
 const NEXT: ClusterVersion = ClusterVersion::KNOWN;
 /// The highest cluster version that has fixtures.
-const NEWEST_FIXTURE: u8 = 8;
+const NEWEST_FIXTURE: u8 = 9;
 
 fn command(change: Change) -> Command {
     Command { origin: Origin::default(), change }
@@ -257,8 +257,30 @@ fn assert_fixture_state(table: &RouteInfo, version: u8) {
         assert!(table.last_deletion("again").is_some() && table.deleted_at("again") == 0);
         // The snapshot has a suspension, and the log has its end.
         let events = table.history_section(Section::Brokers).map(|record| &record.event);
-        assert_eq!(events.filter(|event| matches!(event, Event::Cluster(_))).count(), 2);
+        let is_suspension = |event: &&Event| matches!(event, Event::Cluster(event) if matches!(**event, ClusterEvent::Suspension(_)));
+        assert_eq!(events.filter(is_suspension).count(), 2);
     }
+    if version >= 9 {
+        assert_events_of_version_9(table);
+    }
+}
+
+/// One of each is in the snapshot, and one in the log. The snapshot also has a broker with its origin.
+fn assert_events_of_version_9(table: &RouteInfo) {
+    assert_eq!(table.settings().properties()["divertFromFrozenMasters"], "true");
+    let mut counts = [0; 3];
+    for record in table.history() {
+        match &record.event {
+            Event::BrokerRemoved { cause: RemovedBy::Removal(Cause::Refused), .. } => counts[0] += 1,
+            Event::Cluster(event) => match &**event {
+                ClusterEvent::MappingsDropped(dropped) if dropped.topics == ["mapped"] => counts[1] += 1,
+                ClusterEvent::MemberChangeAsked { .. } => counts[2] += 1,
+                _ => {}
+            },
+            _ => {}
+        }
+    }
+    assert_eq!(counts, [2; 3]);
 }
 
 fn assert_overrides(table: &RouteInfo) {
@@ -279,7 +301,8 @@ fn assert_history_sections(table: &RouteInfo, version: u8) {
     let expected = match version {
         6 => (14, 6),
         7 => (14, 8),
-        _ => (15, 11),
+        8 => (15, 11),
+        _ => (16, 15),
     };
     let events = |section| table.history_section(section).map(|record| &record.event);
     assert_eq!((events(Section::Admin).count(), events(Section::Removals).count()), expected);

@@ -1,5 +1,4 @@
-//! The binary can read the data directory and backup written by release 0.1.0 (cluster version 4), and those of
-//! later cluster versions.
+//! The binary can read the data directory and backup of each cluster version from 4 on.
 //! `tests/in_process/versions.rs` checks their tables field by field.
 
 use super::{document, http, start};
@@ -11,7 +10,7 @@ use std::process::Command;
 use tempfile::TempDir;
 
 const BACKUP: &str = "tests/processes/data/version-4.backup";
-/// The hash of all tables, as that release reported it for both fixtures.
+/// The hash of all tables, as the build that wrote them reported it for both fixtures.
 const STATE_HASH: &str = "8ee716714177a6643fdb0fd0eb1d2286";
 /// The number of history records of each kind.
 const HISTORY: [(&str, usize); 10] = [
@@ -80,6 +79,14 @@ fn directory_and_backup_of_version_8_are_served_with_their_history() {
     serve_directory_and_backup(8, "7fd7171d3a7c6a3cdb87a2018441c93b", |node, _| {
         let events = get(node, "history?about=broker-s").to_string();
         assert!(events.contains("brokerSuspended") && events.contains("in cluster new"), "{events}");
+    });
+}
+
+#[test]
+fn directory_and_backup_of_version_9_are_served_with_their_history() {
+    serve_directory_and_backup(9, "a8065d86777d419ce8a9f5cc06324388", |node, _| {
+        let events = get(node, "history?about=broker-w").to_string();
+        assert!(events.contains("mappingsDropped") && events.contains("port refuses"), "{events}");
     });
 }
 

@@ -37,7 +37,7 @@ prepare_machines() {
 write_settings() {
   local id secret settings
   secret=$(as_operator a.example 'cat peer-secret')
-  settings=$(page_part 'Start a cluster' 3 | sed -n '/```properties/,/```$/s/^ *\([a-zA-Z]*=\)/\1/p')
+  settings=$(page_part 'Start a cluster' 3 | sed -n 's/^ *\([a-zA-Z]*=\)/\1/p')
   for id in 1 2 3; do
     as_operator "${machines[id - 1]}" "echo $secret >peer-secret; echo '${settings/nodeId=1/nodeId=$id}' >namesrv.properties" || return
   done

@@ -49,6 +49,9 @@ async fn only_the_leader_parses_new_bytes_that_bring_no_entry() {
     for client in &mut clients {
         client.done(&broker.register()).await;
     }
+    let proposed =
+        || nodes.iter().map(|node| node.running.service.registrations.differences.get()).sum::<u64>();
+    let before = proposed();
     nodes::until("one node parses the reordered topics", async || {
         let parsed = parsed_by(&nodes);
         broker.topics.rotate_left(1);
@@ -57,8 +60,7 @@ async fn only_the_leader_parses_new_bytes_that_bring_no_entry() {
         parsed_by(&nodes) == parsed + 1
     })
     .await;
-    let differences = nodes.iter().map(|node| node.running.service.registrations.differences.get());
-    assert_eq!(differences.sum::<u64>(), 1, "only the first registration is a change");
+    assert_eq!(proposed(), before, "another order is no change");
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,7 +6,7 @@
 #   fleet          300 brokers and 100,000 topics, each on its own 30 brokers: registration, lookups, memory, events
 #   tenfold        one node with ten times that fleet
 #   clients        the cost of a client and of a learner
-#   controller     1,000 brokers in controller mode: heartbeats and polls
+#   controller     1,000 brokers in controller mode: heartbeats and polls; a master that dies with the leader
 #   lookups        8 brokers x 1,000 topics; 64 connections with 1 and 16 requests in flight each, and over TLS
 #   registrations  the same brokers register repeatedly: unchanged, and with one topic changed
 #   large          8 brokers x 60,000 topics and 300 x 10,000: registration, lookups, memory, mass removal
@@ -14,7 +14,7 @@
 #   commits        durable writes at three nodes, and one sync of the same disk (benches/commits.rs)
 #   views          lookups under an address view and in zone mode, next to plain ones
 #   reports        the reports and bulk commands, at two sizes, on a healthy and on a degraded fleet
-#   outage         how long writes stop when the leader is killed or silent, next to etcd; a master that dies with the leader
+#   outage         how long writes stop when the leader is killed or silent, next to etcd
 #   idle           memory, CPU and disk of an empty cluster, next to etcd
 # Options:
 #   --seconds  duration of each measurement (8)
@@ -221,7 +221,6 @@ outage() {
   for server in three_etcd three_etcd_tuned ${before:+three_before} three three_tuned; do
     scenario "$server" cluster outage
     scenario "$server" cluster silence
-    [[ $server == *etcd* || $server == *tuned ]] || scenario "$server" cluster master_and_leader
   done
 }
 
@@ -229,7 +228,10 @@ idle() { for server in three_etcd ${before:+three_before} three three_temporary;
 
 clients() { scenario three clients clients; }
 
-controller() { scenario three controller controller; }
+controller() {
+  scenario three controller controller
+  for server in ${before:+three_before} three; do scenario "$server" cluster master_and_leader; done
+}
 
 lookups() {
   for server in java "${ours[@]}" bare; do

@@ -29,6 +29,8 @@ from bench_controller import REPLICA_INFO, Replica, switch_on
 SETTLE_SECONDS, IDLE_SECONDS = 4, 10
 # A write that was forwarded to a silent leader waits for seconds, in etcd also one to a dead leader. So clients do not wait.
 RETRY_SECONDS = 0.05
+# The default of a Java broker.
+HEARTBEAT_SECONDS = 1
 
 
 class Nodes:
@@ -122,10 +124,17 @@ def master_and_leader(servers: Servers, figures: Figures) -> None:
     for _ in range(SETTLE_SECONDS):
         master.heartbeat()
         slave.heartbeat()
-        time.sleep(0.5)
+        time.sleep(HEARTBEAT_SECONDS)
+    survivor = slave.connections[leader - 1]
+    del slave.connections[leader]
+    heartbeat_due = time.monotonic()
 
     def is_replaced() -> bool:
-        survivor = slave.connections[leader - 1]
+        nonlocal heartbeat_due
+        # Only the slave's heartbeats show the nodes that the master has failed, and not the network.
+        if time.monotonic() >= heartbeat_due:
+            heartbeat_due += HEARTBEAT_SECONDS
+            slave.heartbeat()
         survivor.call(REPLICA_INFO, **slave.group)
         return survivor.fields.get("masterBrokerId") == slave.id
 

@@ -6,7 +6,6 @@
 #         dist        Zig and cargo-zigbuild (by pip), for scripts/portable.sh
 #         arm64       a C compiler for arm64, qemu and jq, for scripts/arm64-test.sh
 #         old-glibc   glibc 2.17 (conda-forge, by micromamba), for scripts/install-test.sh
-#         recordings  nothing; accepted for older callers
 #         monitoring  Prometheus, promtool, curl and jq, for scripts/monitoring-test.sh
 #         page        Chromium and a font, for scripts/page-test.sh (which also needs Node.js 20 or later)
 #         interop     JDK 17, Maven, Go, Python 3, OpenSSL, ip, socat, jq, HAProxy, nft, for scripts/interop.sh and the other scripts that run RocketMQ
@@ -57,7 +56,6 @@ for group in "$@"; do
     old-glibc)
       [ -d "$cache/old-glibc" ] || micromamba create --quiet --yes --prefix "$cache/old-glibc" --channel conda-forge sysroot_linux-64=2.17
       ;;
-    recordings) ;;
     monitoring)
       need prometheus prometheus
       need promtool prometheus

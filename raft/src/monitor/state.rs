@@ -302,10 +302,11 @@ impl Tracker {
 
     fn track_freshness(&mut self, now: Instant) {
         let is_current = self.is_caught_up() && self.state.lag.keeps_up() && !self.state.is_diverged;
+        // With a full disk, `lag.age` is the age of the tables, but only while contact has not been lost.
+        let lag_tells_age = self.is_caught_up() && self.state.lag.disk_full;
         let state = &mut self.state;
         state.current_until = self.proven_at.filter(|_| is_current).map(|at| at + CONTACT_TIMEOUT);
-        // With a full disk, `lag.age` indicates how old the tables are.
-        if state.current_until > Some(now) || state.lag.disk_full {
+        if state.current_until > Some(now) || lag_tells_age {
             state.fresh_at = state.last_contact;
         }
     }

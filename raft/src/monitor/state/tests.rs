@@ -189,6 +189,32 @@ fn a_full_disk_stops_a_follower_but_not_a_leader() {
 }
 
 #[test]
+fn a_full_disk_does_not_let_a_late_heartbeat_renew_the_tables() {
+    let mut voter = Voter::current();
+    voter.inputs.is_disk_full = true;
+    voter.follow(1, ms(5_000));
+    let fresh_at = Some(voter.now);
+    assert_eq!(voter.state().fresh_at, fresh_at, "it has missed nothing");
+
+    voter.hear_nothing(CONTACT_TIMEOUT);
+    voter.follow(1, TICK);
+    assert_eq!(voter.state().fresh_at, fresh_at, "a partition may have held the heartbeat back");
+    // A pause: there is no step in between.
+    voter.now += CONTACT_TIMEOUT;
+    voter.follow(1, TICK);
+    assert_eq!(voter.state().fresh_at, fresh_at, "the heartbeat may have waited in a socket");
+    voter.receive_read_index(5);
+    let fresh_at = Some(voter.now);
+    assert_eq!(voter.state().fresh_at, fresh_at, "the leader confirms that it has missed nothing");
+
+    voter.hear_nothing(CONTACT_TIMEOUT);
+    voter.follow(1, TICK);
+    voter.receive_read_index(6);
+    voter.follow(1, ms(1_000));
+    assert_eq!(voter.state().fresh_at, fresh_at, "the entry that it lacks may be as old as the outage");
+}
+
+#[test]
 fn each_loss_and_return_of_the_leader_is_reported_once() {
     let mut voter = Voter::current();
     voter.hear_nothing(ms(200));

@@ -108,7 +108,7 @@ compose-test: ## the image and docker-compose.yml, with a Docker daemon of their
 	scripts/compose-test.sh
 
 .PHONY: upgrade-test
-upgrade-test: ## a cluster of the build before the last cluster version is upgraded to this one
+upgrade-test: ## a cluster of the last release is upgraded to this build
 	scripts/upgrade-test.sh
 
 .PHONY: kubernetes-test package-test migration-test manifests

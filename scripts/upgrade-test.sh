@@ -1,15 +1,16 @@
 #!/usr/bin/env bash
 # docs/runbooks/upgrade.md with two builds: a cluster of the former build takes writes and is upgraded node by node.
 # The state hashes must agree while the builds are mixed, and the controller must fail a broker over afterward.
-# Then the ways from 0.1.0 in docs/runbooks/upgrade.md.
+# Then the ways from 0.1.0 in docs/runbooks/upgrade.md, one of which leads through 0.1.4.
 #   scripts/upgrade-test.sh [REVISION]
 # REVISION  what the former build is made from (default: the last release)
-# FORMER_BIN and FIRST_BIN name binaries of those two builds instead. The exit code is that of the test.
+# FORMER_BIN, FIRST_BIN and BRIDGE_BIN name binaries of those three builds instead. The exit code is that of the test.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 
-first_release=d3c16ea9 # 0.1.0
-last_release=22047765  # 0.1.4
+first_release=d3c16ea9  # 0.1.0
+bridge_release=22047765 # 0.1.4
+last_release=e228754b   # 0.2.0
 
 case "${1:-}" in
   -h | --help) usage; exit 0 ;;
@@ -17,6 +18,7 @@ case "${1:-}" in
 esac
 [ -z "${FORMER_BIN:-}" ] || FORMER_BIN=$(realpath "$FORMER_BIN")
 [ -z "${FIRST_BIN:-}" ] || FIRST_BIN=$(realpath "$FIRST_BIN")
+[ -z "${BRIDGE_BIN:-}" ] || BRIDGE_BIN=$(realpath "$BRIDGE_BIN")
 cd "$repository"
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
@@ -36,5 +38,6 @@ build() {
 
 [ -n "${FORMER_BIN:-}" ] || build "${1:-$last_release}" former
 [ -n "${FIRST_BIN:-}" ] || build "$first_release" first
-export FORMER_BIN=${FORMER_BIN:-$work/former} FIRST_BIN=${FIRST_BIN:-$work/first}
+[ -n "${BRIDGE_BIN:-}" ] || build "$bridge_release" bridge
+export FORMER_BIN=${FORMER_BIN:-$work/former} FIRST_BIN=${FIRST_BIN:-$work/first} BRIDGE_BIN=${BRIDGE_BIN:-$work/bridge}
 cargo test --workspace --locked --test processes -- --ignored --nocapture the_runbook_upgrades old_builds::

@@ -13,14 +13,15 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 
-const NEEDS_BUILDS: &str = "set FIRST_BIN and FORMER_BIN, or run scripts/upgrade-test.sh";
+const NEEDS_BUILDS: &str = "set FIRST_BIN and BRIDGE_BIN, or run scripts/upgrade-test.sh";
 
 fn first_release() -> Command {
     command_for(&std::env::var("FIRST_BIN").expect(NEEDS_BUILDS))
 }
 
-fn former_release() -> Command {
-    command_for(&std::env::var("FORMER_BIN").expect(NEEDS_BUILDS))
+/// Release 0.1.4, which runs beside both 0.1.0 and this build.
+fn bridge_release() -> Command {
+    command_for(&std::env::var("BRIDGE_BIN").expect(NEEDS_BUILDS))
 }
 
 fn put(node: &Node, key: &str) {
@@ -124,14 +125,14 @@ fn node_waits_while_an_old_member_holds_the_version_back() {
     let (mut nodes, _brokers) = old_cluster(dir.path());
     let before = data(&nodes[leader(&nodes)]);
     let (third, second) = (nodes.remove(2), nodes.remove(1));
-    nodes.push(second.stop().start_with(former_release()));
+    nodes.push(second.stop().start_with(bridge_release()));
     all_ready(&nodes);
     until_exits(0, &format!("transfer --to 2 --http {}", nodes[1].http()));
     nodes.push(third.stop().start_unready());
     until_unready(&nodes[2], "Upgrade, start or remove the member");
     put(&nodes[1], "0");
 
-    let first = nodes.remove(0).stop().start_with(former_release());
+    let first = nodes.remove(0).stop().start_with(bridge_release());
     nodes.push(first);
     all_ready(&nodes);
     until_states_are_equal(&nodes);

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # docs/runbooks/upgrade.md with two builds: a cluster of the former build takes writes and is upgraded node by node.
 # The state hashes must agree while the builds are mixed, and the controller must fail a broker over afterward.
+# The commands of the former build must work at an upgraded node, during the upgrade and after it.
 # Then the ways from 0.1.0 in docs/runbooks/upgrade.md, one of which leads through 0.1.4.
 #   scripts/upgrade-test.sh [REVISION]
 # REVISION  what the former build is made from (default: the last release)

@@ -68,13 +68,15 @@ impl NodeSettings {
     }
 
     /// Builds a reply to code 319 with only the settings needed to find this node's HTTP port, and its cluster.
+    /// Like the full reply, it is sorted by key, which clients may rely on.
     pub(crate) fn addresses(&self, cluster_id: Option<u128>) -> Reply {
         const KEYS: [&str; 5] =
             ["advertiseHttpAddress", "directoryId", "httpListenPort", "listenPort", "nodeId"];
         let shown = self.shown.iter().map(|(key, text)| (&**key, &**text));
         let cluster_id = cluster_id.map(|id| format!("{id:032x}"));
         let cluster = cluster_id.as_deref().map(|id| (CLUSTER_ID_KEY, id));
-        Reply::with_body(properties::write(shown.filter(|(key, _)| KEYS.contains(key)).chain(cluster)))
+        let sorted: BTreeMap<_, _> = shown.filter(|(key, _)| KEYS.contains(key)).chain(cluster).collect();
+        Reply::with_body(properties::write(sorted))
     }
 
     fn is_black_listed(&self, key: &str) -> bool {

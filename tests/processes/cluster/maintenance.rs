@@ -1,6 +1,7 @@
 //! `drain`, rolling restarts and upgrades, following `docs/operate.md`.
 
 use crate::client::{Client, request};
+use crate::cluster::former_commands;
 use crate::cluster::partitions::until_states_are_equal;
 use crate::controller::assert_fails_over;
 use crate::operator::{address_list, alerted, commands_of, healthy, until_exits, until_listed, until_prints};
@@ -133,6 +134,9 @@ fn follow_the_runbook(former: Option<&str>) {
         let node = nodes.remove(at).stop().start_unready();
         nodes.insert(at, node);
         assert_eq!(until_exits(0, &wait).matches("  yes").count(), 3);
+        if let Some(former) = former.filter(|_| at == 0) {
+            former_commands::assert_all_work(former, &nodes[0], true);
+        }
         if former.is_some() && at < 2 {
             // The survivors may be of either build, and only one may know the early election.
             let leading = leader(&nodes);
@@ -168,7 +172,8 @@ fn follow_the_runbook(former: Option<&str>) {
         nodes.insert(0, restarted);
     }
     writer.assert_nothing_is_lost(&nodes);
-    if former.is_some() {
+    if let Some(former) = former {
+        former_commands::assert_all_work(former, &nodes[0], !raises_version);
         until_exits(0, &format!("settings set enableControllerInNamesrv true -n {}", nodes[0].at()));
         until_states_are_equal(&nodes);
         tokio::runtime::Runtime::new().unwrap().block_on(assert_fails_over(&nodes));

@@ -3,6 +3,7 @@
 mod adoption;
 mod client_port;
 mod embedded;
+mod former_commands;
 mod identity;
 mod maintenance;
 mod member_addresses;

@@ -2,9 +2,6 @@
 
 use crate::remoting::error_code::ErrorCode;
 
-/// Appended to the message when a write was sent but no response arrived.
-pub(crate) const MAY_HAVE_BEEN_APPLIED: &str = "; the change may have been applied";
-
 /// Why a command failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Cause {

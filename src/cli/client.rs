@@ -1,6 +1,6 @@
 //! A client for raft-namesrv and the Java nameserver, with one connection and one request at a time.
 
-use super::cause::{Cause, MAY_HAVE_BEEN_APPLIED};
+use super::cause::Cause;
 use super::target::HTTP_SCHEME;
 use super::{Failure, identity};
 use crate::client::{Connection, settings_of, within};
@@ -89,7 +89,7 @@ impl Client {
             return Err(Failure::refused(format!("{} is {port}", self.address)).with(Some(Cause::WrongPort)));
         }
         if is_change(command.code) && !is_dry_run(command) {
-            return Err(self.failure(why + MAY_HAVE_BEEN_APPLIED).with(Some(Cause::OutcomeUnknown)));
+            return Err(self.failure(why).after_change());
         }
         Err(self.failure(why).with(Some(Cause::Unreachable)))
     }

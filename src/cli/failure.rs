@@ -63,6 +63,12 @@ impl Failure {
         self
     }
 
+    /// Marks a failure that came after a change was sent, and does not show what became of it.
+    pub(crate) fn after_change(self) -> Self {
+        let message = self.message + "; the change may have been applied";
+        Self { message, cause: Some(Cause::OutcomeUnknown), ..self }
+    }
+
     /// Whether the address did not respond at all.
     pub(crate) fn is_unanswered(&self) -> bool {
         self.cause.is_some_and(Cause::is_unanswered)

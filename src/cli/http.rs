@@ -1,6 +1,6 @@
 //! Locates a node's HTTP port and sends API requests to it.
 
-use super::cause::{Cause, MAY_HAVE_BEEN_APPLIED};
+use super::cause::Cause;
 use super::client::Client;
 use super::target::{HTTP_SCHEME, Target};
 use super::{Failure, identity, output};
@@ -42,11 +42,8 @@ pub(crate) async fn send(
     };
     dns::prefetch(address).await;
     within(timeout, exchange).await.map_err(|why| {
-        if is_change && is_sent.load(Ordering::Relaxed) {
-            return Failure::refused(format!("{address}: {why}{MAY_HAVE_BEEN_APPLIED}"))
-                .with(Some(Cause::OutcomeUnknown));
-        }
-        Failure::refused(format!("{address}: {why}"))
+        let failure = Failure::refused(format!("{address}: {why}"));
+        if is_change && is_sent.load(Ordering::Relaxed) { failure.after_change() } else { failure }
     })
 }
 
@@ -190,12 +187,18 @@ pub(crate) async fn api_at<T: DeserializeOwned>(
     body: String,
     timeout: Duration,
 ) -> Result<T, Failure> {
+    let is_change = method != Method::GET;
+    let unclear = |failure: Failure| if is_change { failure.after_change() } else { failure };
     let response = send(http, method, path, body, timeout).await;
     let response = response.map_err(|failure| failure.with(Some(Cause::PortClosed)))?;
-    if response.status != StatusCode::OK {
-        return Err(response.failure(http));
+    match response.status {
+        StatusCode::OK => parse(http, path, response.body.as_bytes()).map_err(unclear),
+        // A proxy has lost the node's response.
+        StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT if response.error_code.is_none() => {
+            Err(unclear(response.failure(http)))
+        }
+        _ => Err(response.failure(http)),
     }
-    parse(http, path, response.body.as_bytes())
 }
 
 fn parse<T: DeserializeOwned>(http: &str, path: &str, body: &[u8]) -> Result<T, Failure> {

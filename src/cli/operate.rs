@@ -54,7 +54,9 @@ async fn send(operation: &Operation, address: &str, target: &Target) -> Result<R
         )));
     }
     let drained_for = response.field(DRAINED_MS).and_then(|ms| ms.parse().ok()).map(Duration::from_millis);
-    serde_json::from_slice(&client.success(response)?.body)
-        .map(|report| Report { drained_for, ..report })
-        .map_err(|error| Failure::refused(format!("{address}: invalid JSON in the report: {error}")))
+    let report = serde_json::from_slice(&client.success(response)?.body).map_err(|error| {
+        let failure = client.failure(format!("invalid JSON in the report: {error}"));
+        if operation.dry_run { failure } else { failure.after_change() }
+    })?;
+    Ok(Report { drained_for, ..report })
 }

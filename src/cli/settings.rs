@@ -133,9 +133,8 @@ async fn set(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
     if let Some(warning) = &warning {
         output::warning(warning);
     }
-    target
-        .first(async |address| update(address, &Pairs::from([(key.into(), value.clone())]), target).await)
-        .await?;
+    let wanted = Pairs::from([(key.into(), value.clone())]);
+    check_in_effect(&wanted, &update_at_first(&wanted, target).await?)?;
     if key == ENVIRONMENT_KEY {
         output::warning(&format!("{key} is stored, but each node uses the value that it was started with"));
     } else if Settings::kind(key) == SettingKind::WithoutEffect {
@@ -144,14 +143,9 @@ async fn set(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
     print_set(key, &value, target)
 }
 
-/// Sets a key that only a Java nameserver can apply. Nameservers always report success, so read it back.
+/// Sets a key that only a Java nameserver, or a newer release, can apply.
 async fn set_unknown(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
-    let now = target
-        .first(async |address| {
-            update(address, &Pairs::from([(key.into(), value.into())]), target).await?;
-            settings(address, Some(key), target).await
-        })
-        .await?;
+    let now = update_at_first(&Pairs::from([(key.into(), value.into())]), target).await?;
     let why = match now.get(key) {
         Some(held) if held.eq_ignore_ascii_case(value) => return print_set(key, held, target),
         _ if crate::config::settings().any(|setting| setting.key == key) => format!(
@@ -163,10 +157,30 @@ async fn set_unknown(key: &str, value: &str, target: &Target) -> Result<(), Fail
     Err(Failure::refused(why))
 }
 
-async fn update(address: &str, values: &Pairs, target: &Target) -> Result<(), Failure> {
-    let mut client = Client::connect(address, target.timeout()).await?;
+async fn update_at_first(values: &Pairs, target: &Target) -> Result<Pairs, Failure> {
+    target
+        .first(async |address| update(&mut Client::connect(address, target.timeout()).await?, values).await)
+        .await
+}
+
+/// Returns all settings after the change. A nameserver reports success even for a key that it ignores.
+async fn update(client: &mut Client, values: &Pairs) -> Result<Pairs, Failure> {
     let command = client.request(request::UPDATE_NAMESRV_CONFIG);
-    client.must(&command.with_body(properties_text(values).into_bytes())).await.map(drop)
+    client.must(&command.with_body(properties_text(values).into_bytes())).await?;
+    // On the same connection, because only that node is sure to have applied the change.
+    Ok(client.settings().await.map_err(Failure::after_change)?.into_iter().collect())
+}
+
+fn check_in_effect(wanted: &Pairs, now: &Pairs) -> Result<(), Failure> {
+    let differing = wanted.iter().filter(|(key, value)| now.get(*key) != Some(value));
+    let problems = differing.map(|(key, value)| match now.get(key) {
+        Some(held) => {
+            format!("{key} is {held}: the nameserver ignored '{value}', or another change followed")
+        }
+        None => format!("the nameserver has no setting {key}; upgrade it, or leave the setting out"),
+    });
+    let problems = problems.collect::<Vec<_>>().join("\n");
+    if problems.is_empty() { Ok(()) } else { Err(Failure::refused(problems)) }
 }
 
 fn print_set(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
@@ -207,10 +221,16 @@ async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
     }
     let target = &one_cluster::check(target).await?;
     let send = async |address: &str| {
-        // One blacklisted key or control character makes a node reject the whole request, even if the value
-        // is unchanged.
         let mut client = Client::connect(address, target.timeout()).await?;
         let now: Pairs = client.settings_in(ReadMode::Linearizable).await?.into_iter().collect();
+        // The nameserver would apply the other keys.
+        let unknown: Vec<_> = wanted.keys().filter(|key| !now.contains_key(*key)).cloned().collect();
+        if !unknown.is_empty() {
+            let keys = unknown.join(", ");
+            return Err(refused(format!("{address} has no setting {keys}: upgrade it, or leave that out")));
+        }
+        // One blacklisted key or control character makes a node reject the whole request, even if the value
+        // is unchanged.
         let mut sent = wanted.clone();
         let listed = now.get("configBlackList").map_or("", String::as_str);
         sent.retain(|key, value| {
@@ -218,11 +238,14 @@ async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
                 listed.split(';').any(|listed| listed == key) || value.contains(char::is_control);
             now.get(key) != Some(value) || !is_refused
         });
-        update(address, &sent, target).await?;
-        sent.retain(|key, value| now.get(key) != Some(value));
-        Ok(sent.into_iter().map(|(key, to)| Changed { from: now.get(&key).cloned(), key, to }).collect())
+        Ok((update(&mut client, &sent).await?, now))
     };
-    let changed: Vec<Changed> = target.first(send).await?;
+    let (after, before) = target.first(send).await?;
+    check_in_effect(&wanted, &after)?;
+    let changed = wanted.iter().filter(|(key, value)| before.get(*key) != Some(value));
+    let changed: Vec<_> = changed
+        .map(|(key, to)| Changed { key: key.clone(), from: before.get(key).cloned(), to: to.clone() })
+        .collect();
     if target.format() == Format::Json {
         return Ok(output::json(&json!({ "set": wanted.len(), "changed": changed }))?);
     }

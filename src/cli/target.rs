@@ -115,10 +115,12 @@ impl Target {
         self.timeout_ms.map_or(default, Duration::from_millis)
     }
 
-    /// Tries each address in turn until one succeeds.
+    /// Tries each address in turn until one succeeds. A change that may have been applied is not sent again, since
+    /// that could undo a later one. So once `query` has sent a change, it must fail only with [`Cause::OutcomeUnknown`]
+    /// or with the node's refusal.
     ///
     /// # Errors
-    /// Fails with the combined messages if every address fails.
+    /// Fails with the combined messages if every address fails, or the outcome at one is unknown.
     pub(crate) async fn first<T>(
         &self,
         query: impl AsyncFn(&str) -> Result<T, Failure>,
@@ -129,6 +131,10 @@ impl Target {
                 Ok(response) => {
                     warn_skipped(&failures);
                     return Ok(response);
+                }
+                Err(failure) if failure.cause == Some(Cause::OutcomeUnknown) => {
+                    failures.push(failure);
+                    break;
                 }
                 Err(failure) => failures.push(failure),
             }

@@ -4,6 +4,7 @@ mod addresses;
 mod cluster_status;
 mod commands;
 mod incidents;
+mod lost_replies;
 mod reports;
 mod truthful_commands;
 pub(crate) mod watch;

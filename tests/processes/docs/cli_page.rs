@@ -30,7 +30,8 @@ accepts, see [Settings](settings.md).
 ## Output
 
 A command reports each address that does not respond on stderr, and continues with the others. A change goes to one
-address, so it is refused if they belong to several clusters; each Java nameserver counts as one. `--addr`, `--http`, `--json` and
+address, so it is refused if they belong to several clusters; each Java nameserver counts as one. If the reply to a change is lost, the command fails with
+`outcome-unknown` and does not try the next address, since that could undo a later change. Check the current state before you repeat it. `--addr`, `--http`, `--json` and
 `--timeout-ms` may also stand before the subcommand.
 
 If the reader of stdout leaves early, as `head` does, a command still waits and exits as it would have. `watch` and `status --watch` end.

@@ -1,5 +1,6 @@
 //! Decides whether to talk to an authenticated peer, and reports refusals to the operator.
 
+use super::endpoint::Endpoint;
 use super::handshake::{ChannelKind, HandshakeError, Hello, PROTOCOL, Refusal};
 use super::node_info::NodeInfo;
 use crate::api::{AlertKey, NodeId};
@@ -94,7 +95,7 @@ pub(crate) fn is_member(local: &LocalNode, caller: &NodeInfo) -> bool {
 }
 
 /// Reports that a peer refused this node.
-pub(crate) fn refused_by_peer(local: &LocalNode, target: NodeId, address: &str, refusal: &Refusal) {
+pub(super) fn refused_by_peer(local: &LocalNode, target: NodeId, address: &Endpoint, refusal: &Refusal) {
     let me = local.id();
     let text = match refusal {
         Refusal::OtherNode(other) => {
@@ -121,7 +122,7 @@ pub(crate) fn refused_by_peer(local: &LocalNode, target: NodeId, address: &str, 
             return local.alerts.raise_expiring(AlertKey::Peer(me), text);
         }
         Refusal::OtherVersion(theirs) => {
-            let text = other_version(me, target, address, *theirs);
+            let text = other_version(me, target, &address.to_string(), *theirs);
             return local.alerts.raise_expiring(AlertKey::VersionOf(target), text);
         }
         Refusal::CallerName => format!(
@@ -209,11 +210,11 @@ fn other_caller(id: NodeId, address: &str) -> String {
     )
 }
 
-fn wiped(id: NodeId, address: &str) -> String {
+fn wiped(id: NodeId, address: &Endpoint) -> String {
     format!(
         "node {id} at {address} started with an empty or wrong data directory. Check its --data. If the \
          disk is lost, {}",
-        replacement(id, address)
+        replacement(id, &address.name)
     )
 }
 

@@ -3,6 +3,7 @@
 use super::authorize::{log_truncated_tail, may_replace, refused_by_peer};
 use super::connection::Connection;
 use super::connector::{Authenticated, Connector, Target, broken};
+use super::endpoint::Endpoint;
 use super::handshake::{ChannelKind, HandshakeError, Refusal};
 use super::incarnation::exchange_with_server;
 use super::node_info::NodeInfo;
@@ -22,26 +23,9 @@ pub(crate) struct Dialer {
     last_good: Mutex<BTreeMap<NodeId, Endpoint>>,
 }
 
-/// A configured `host:port`, and one of the addresses that it resolves to.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Endpoint {
-    name: String,
-    address: String,
-}
-
-impl Endpoint {
-    fn text(&self) -> String {
-        if self.name == self.address {
-            self.name.clone()
-        } else {
-            format!("{} ({})", self.name, self.address)
-        }
-    }
-}
-
 /// A failed attempt to connect to one endpoint.
 struct DialFailure {
-    at: String,
+    at: Endpoint,
     error: HandshakeError,
 }
 
@@ -132,10 +116,10 @@ impl Dialer {
 
     /// Tries all addresses that `name` resolves to.
     async fn try_name(&self, target: Target, name: &str) -> Result<Connection, Vec<DialFailure>> {
-        let failure = |at: &str, error| vec![DialFailure { at: at.to_owned(), error }];
-        let resolved = self.connector.resolve(name).await.map_err(|e| failure(name, e))?;
-        let last_good = self.last_good(target.id);
         let endpoint = |address| Endpoint { name: name.to_owned(), address };
+        let failure = |error| vec![DialFailure { at: endpoint(name.to_owned()), error }];
+        let resolved = self.connector.resolve(name).await.map_err(failure)?;
+        let last_good = self.last_good(target.id);
         let mut endpoints: Vec<Endpoint> = resolved.into_iter().map(endpoint).collect();
         endpoints.sort_by_key(|endpoint| last_good.as_ref() != Some(endpoint));
         endpoints.truncate(ADDRESSES_PER_NAME_MAX);
@@ -148,14 +132,13 @@ impl Dialer {
                 }
                 // Keep going even after a refusal: another process may respond at the next address.
                 Err(error) => {
-                    let at = endpoint.text();
-                    tracing::debug!("no connection to node {} at {at}: {error}", target.id);
-                    failed.push(DialFailure { at, error });
+                    tracing::debug!("no connection to node {} at {endpoint}: {error}", target.id);
+                    failed.push(DialFailure { at: endpoint, error });
                 }
             }
         }
         if failed.is_empty() {
-            return Err(failure(name, broken("the name resolves to no usable address")));
+            return Err(failure(broken("the name resolves to no usable address")));
         }
         Err(failed)
     }

@@ -16,6 +16,7 @@
 //! - [`incarnation`]: detects and fences processes that run on a copy of a data directory.
 //! - [`message`]: requests, replies and their encoding.
 //! - [`connection`]: an open outbound connection.
+//! - [`endpoint`]: a name, with one of its addresses.
 //! - [`dialer`]: tries each address of a node.
 //! - [`channel`]: a reconnecting channel to one peer.
 //! - [`latency`]: a peer's network and disk latency.
@@ -30,6 +31,7 @@ pub(crate) mod channel;
 pub(crate) mod connection;
 pub(crate) mod connector;
 pub(crate) mod dialer;
+pub(crate) mod endpoint;
 pub(crate) mod frame;
 pub(crate) mod handshake;
 pub(crate) mod incarnation;

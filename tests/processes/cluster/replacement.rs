@@ -177,3 +177,25 @@ fn node_restarted_alone_reports_the_missing_voters() {
     });
     until_prints(5, &format!("status --http {}", node.http()), "no: no-leader\n");
 }
+
+#[test]
+fn advised_replacement_can_be_pasted_if_members_have_host_names() {
+    let dir = tempfile::tempdir().unwrap();
+    let peers = [(); 3].map(|()| free_address());
+    let names = peers.clone().map(|peer| peer.replace("127.0.0.1", "localhost"));
+    let members = format!("1={},2={},3={}", names[0], names[1], names[2]);
+    let mut nodes = Vec::from([1, 2, 3].map(|id: usize| {
+        let flags = ["--node-id", &id.to_string(), "--members", &members, "--peer-listen", &peers[id - 1]];
+        Node::start_unready(&dir.path().join(id.to_string()), &flags)
+    }));
+    crate::process::all_ready(&nodes);
+    // It lists no other member, whose refusal of its calls would replace the alert.
+    let _empty =
+        nodes.remove(2).kill().wiped().with("--members", &format!("9={}", free_address())).start_unready();
+    let mut alert = String::new();
+    until("a member that dials node 3 advises its replacement", || {
+        alert = nodes.iter().map(|node| status(node)["alert"].to_string()).collect();
+        alert.contains(&format!("node 3 at {} ({}) started with an empty", names[2], peers[2]))
+    });
+    assert!(alert.contains(&format!("`raft-namesrv members replace 3 NEW_ID={}`", names[2])), "{alert}");
+}

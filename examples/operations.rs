@@ -87,11 +87,7 @@ pub(crate) async fn run(directory: &Path, first_port: u16) -> Result<(), Box<dyn
     drop(broker);
     println!("all nodes are lost, but there is a backup");
 
-    let mut builder = machines.builder(5, &[5]);
-    if !machines.disk(5).exists() {
-        builder = builder.restore(&file).await?;
-    }
-    let five = builder.start().await?;
+    let five = machines.builder(5, &[5]).restore(&file).await?.start().await?;
     five.ready().await?;
     let six = machines.builder(6, &[5, 6]).start().await?;
     five.add_member(6, six.peer_address()).await?;

@@ -6,7 +6,7 @@ use crate::consensus::applied_state::AppliedState;
 use crate::consensus::types::{Membership, StoredMembership, raft_log_id};
 use crate::consensus::{membership_codec, snapshot, state_machine};
 use crate::local::Contact;
-use crate::peer::authorize::ORIGIN_BITS;
+use crate::peer::related_clusters::ORIGIN_BITS;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, mpsc};

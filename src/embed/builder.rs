@@ -134,8 +134,9 @@ impl NodeBuilder {
     /// listens on. Start it, and [add](Node::add_member)
     /// the others, which may keep their ids. Do not restore them too: each would be a cluster of its own.
     ///
-    /// The backup may come from [`Node::backup`] or from the command `backup`. Stop the old cluster first. Call
-    /// this only for the first start: a later one would be refused.
+    /// The backup may come from [`Node::backup`] or from the command `backup`. Stop the old cluster first: the node
+    /// does not start if that cluster's leader calls it. Call this only when an operator asks for it, and not because the
+    /// directory is missing.
     ///
     /// # Errors
     /// [`Error::Invalid`]: the settings or the backup are invalid, or the directory is not empty.

@@ -26,6 +26,10 @@ pub const DIRECTORY_FORMAT: u16 = 2;
 /// The format without boot counts. Still readable, and upgraded at the next startup.
 const FORMAT_WITHOUT_STARTS: u16 = 1;
 
+/// With the cluster id, the name of an empty file which says that this cluster must never start. A later `recover` gives
+/// the directory another id.
+pub const REFUSED_PREFIX: &str = "refused-";
+
 const TEMPORARY_FILE: &str = "marker.new";
 const MAGIC: [u8; 8] = *b"rnsmark\n";
 /// Upper bound on the size of a valid marker.
@@ -317,6 +321,27 @@ impl MarkerFile {
     /// Fails on an I/O error.
     pub fn set_outdated(&self, at: OutdatedStart) -> io::Result<()> {
         self.update(|marker| marker.outdated = marker.outdated.or(Some(at)))
+    }
+
+    /// Returns whether [`MarkerFile::set_refused`] was called for the directory's present cluster.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    pub fn is_refused(&self) -> io::Result<bool> {
+        Ok(self.files.list(&self.dir)?.contains(&self.refused_file()))
+    }
+
+    /// Records durably that the directory's cluster must never start.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, or if that is recorded already.
+    pub fn set_refused(&self) -> io::Result<()> {
+        self.files.create(&self.dir.join(self.refused_file()))?.sync()?;
+        self.files.sync_dir(&self.dir)
+    }
+
+    fn refused_file(&self) -> String {
+        format!("{REFUSED_PREFIX}{:032x}", self.get().cluster_id.unwrap_or_default())
     }
 
     /// Raises the directory's required cluster version. Call this before writing data that needs `version`.

@@ -116,7 +116,7 @@ pub enum AlertKey {
     HiddenTopics,
     /// The members have different values of `aclMode`.
     AclModes,
-    /// A node of the cluster from before a recovery or a restore still calls this node.
+    /// The clusters from before and after a recovery or a restore both have a running node.
     FormerCluster,
 }
 

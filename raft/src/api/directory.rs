@@ -70,6 +70,22 @@ pub trait Directory: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Whether this restored or recovered cluster was refused its first start. May block.
+    ///
+    /// # Errors
+    /// The read failed. The node then does not start.
+    fn is_refused(&self) -> io::Result<bool> {
+        Ok(false)
+    }
+
+    /// Persists that refusal. May block.
+    ///
+    /// # Errors
+    /// The write failed. The next start then depends on the former cluster's calls again.
+    fn save_refused(&self) -> io::Result<()> {
+        Ok(())
+    }
+
     /// A file that the next start needs, and that was deleted or changed. The node then accepts neither commands nor entries.
     /// Called often, so it must not do I/O.
     fn lost_file(&self) -> Option<&Path> {
@@ -123,5 +139,13 @@ impl Directory for MarkerFile {
 
     fn save_outdated(&self, at: OutdatedStart) -> io::Result<()> {
         self.set_outdated(at)
+    }
+
+    fn is_refused(&self) -> io::Result<bool> {
+        MarkerFile::is_refused(self)
+    }
+
+    fn save_refused(&self) -> io::Result<()> {
+        self.set_refused()
     }
 }

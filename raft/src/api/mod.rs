@@ -18,4 +18,4 @@ pub use metrics::Metrics;
 pub use options::{OpenError, Options, PeerCredentials, PeerTls, SnapshotPolicy, Timing};
 pub use proposal::{AppliedEntry, Proposed, ReadError};
 pub use refusal::{Refusal, RequestError};
-pub use status::{Lag, LeaderState, MemberStatus, Phase, Status};
+pub use status::{Lag, LeaderState, MemberStatus, Phase, Status, Superseded};

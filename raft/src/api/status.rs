@@ -31,6 +31,15 @@ pub enum Phase {
     Stopping,
 }
 
+/// Proof that a node's data will never be current again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Superseded {
+    /// The node's data directory may no longer take part in Raft.
+    Fenced,
+    /// This node, at a member's address, is in a cluster that a restore or a recovery has put in place of this one.
+    NewerCluster(NodeId),
+}
+
 /// A node's status report.
 #[derive(Debug, Clone)]
 pub struct Status {

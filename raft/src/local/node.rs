@@ -12,6 +12,7 @@ use storage::disk::SpaceLevel;
 use storage::limits::ALERT_BYTES_MAX;
 use storage::log::Log;
 use storage::runtime::Runtime;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -36,6 +37,10 @@ pub(crate) struct LocalNode {
     pub(crate) caller_hosts: Mutex<BTreeMap<NodeId, String>>,
     /// The term in which this leader sends nothing, so that the others elect a new one; otherwise 0.
     pub(crate) silent_term: AtomicU64,
+    /// Whether this node is in contact with a leader that a majority follows. Handshakes report it.
+    pub(crate) has_leader: AtomicBool,
+    /// The node of a newer cluster that last refused this one, and when.
+    pub(crate) refused_by_successor: Mutex<Option<(NodeId, Instant)>>,
     warnings: WarnLimits,
     diverged: AtomicBool,
     differing: Mutex<BTreeSet<NodeId>>,
@@ -71,6 +76,8 @@ impl LocalNode {
             lookups: Lookups::default(),
             caller_hosts: Mutex::default(),
             silent_term: AtomicU64::new(0),
+            has_leader: AtomicBool::new(false),
+            refused_by_successor: Mutex::default(),
             warnings: WarnLimits::default(),
             diverged: AtomicBool::new(false),
             differing: Mutex::default(),

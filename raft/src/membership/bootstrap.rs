@@ -41,7 +41,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
 const ALERT_DELAY: Duration = Duration::from_secs(2);
 /// How long a lone empty node listens for calls. A member repeats a failed call within a second and a half, and its
 /// handshake can take another second.
-const LISTEN_FIRST: Duration = Duration::from_secs(3);
+pub(super) const LISTEN_FIRST: Duration = Duration::from_secs(3);
 
 /// Bootstraps the cluster.
 pub(crate) struct Bootstrap {

@@ -4,6 +4,7 @@
 //! - [`announcement`]: a node that has moved asks the leader to record its address.
 //! - [`bootstrap`]: forms a cluster from empty nodes.
 //! - [`changes`]: adds, promotes, removes and replaces members, and updates addresses.
+//! - [`first_start`]: keeps a restored cluster from starting beside its former one.
 //! - [`joint`]: completes abandoned joint configurations.
 //! - [`member_list`]: reports entries of `--members` that have no effect.
 //! - [`succession`]: replaces a leader whose process has ended.
@@ -14,6 +15,7 @@ pub(crate) mod addresses;
 pub(crate) mod announcement;
 pub(crate) mod bootstrap;
 pub(crate) mod changes;
+pub(crate) mod first_start;
 pub(crate) mod joint;
 pub(crate) mod member_list;
 pub(crate) mod succession;

@@ -145,6 +145,7 @@ impl Monitor {
         let until = state.current_until.map(|until| until.saturating_duration_since(self.started));
         let until_ms = until.map_or(0, |until| u64::try_from(until.as_millis()).unwrap_or(u64::MAX));
         self.current_until_ms.store(until_ms, Ordering::Release);
+        self.local.has_leader.store(state.leader.is_some(), Ordering::Relaxed);
         self.state.send_replace(state);
     }
 }

@@ -26,6 +26,7 @@ use crate::membership::addresses::AddressProof;
 use crate::membership::announcement::AddressAnnouncement;
 use crate::membership::bootstrap::Bootstrap;
 use crate::membership::changes::MemberChanges;
+use crate::membership::first_start;
 use crate::membership::joint::JointEnd;
 use crate::membership::succession::Succession;
 use crate::membership::transfer::LeadershipTransfer;
@@ -68,6 +69,7 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
     let fingerprint = fingerprint(&options)?;
     let config = config::check(&options)?;
     let local = Arc::new(LocalNode::new(options, directory_id, directory, log.clone(), runtime.clone()));
+    first_start::check(&local, &*network).await?;
     let snapshots: Arc<dyn Snapshots> = Arc::new(StoppableSnapshots::new(snapshots, &local.lifecycle));
     truncated_tail::report(&local);
     incarnation::report_if_fenced(&local);

@@ -5,7 +5,7 @@ mod observer;
 
 use crate::api::{
     AppliedEntry, Directory, LeaderState, Member, MemberChange, MessageError, Metrics, NodeId, OpenError,
-    Options, PeerMessages, Proposed, ReadError, RequestError, Status,
+    Options, PeerMessages, Proposed, ReadError, RequestError, Status, Superseded,
 };
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::raft::Raft;
@@ -21,6 +21,7 @@ use crate::peer::connection::Limit;
 use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{Reply, Request};
 use crate::peer::peers::Peers;
+use crate::peer::related_clusters;
 use crate::proposals::proposer::Proposer;
 use crate::proposals::read_barrier::ReadBarrier;
 use crate::rpc_handlers::messages::MessageHandlers;
@@ -246,6 +247,14 @@ impl Node {
     #[must_use]
     pub fn state(&self) -> watch::Receiver<NodeState> {
         self.inner.monitor.subscribe()
+    }
+
+    /// Returns the proof that this node's data will never be current again. It means nothing while there is a leader.
+    #[must_use]
+    pub fn superseded(&self) -> Option<Superseded> {
+        let local = &self.inner.local;
+        let fenced = local.incarnations.fenced().map(|_| Superseded::Fenced);
+        fenced.or_else(|| related_clusters::successor(local).map(Superseded::NewerCluster))
     }
 
     /// Returns this node's status report.

@@ -3,11 +3,9 @@
 use super::endpoint::Endpoint;
 use super::handshake::{ChannelKind, HandshakeError, Hello, PROTOCOL, Refusal};
 use super::node_info::NodeInfo;
+use super::related_clusters;
 use crate::api::{AlertKey, NodeId};
 use crate::local::LocalNode;
-
-/// The part of a cluster's ID that restores and recoveries pass on.
-pub(crate) const ORIGIN_BITS: u128 = u64::MAX as u128;
 
 /// Returns the reason to refuse the caller, or `None` to accept it. `me` is this node's handshake info.
 pub(crate) fn authorize(local: &LocalNode, hello: &Hello, me: &NodeInfo) -> Option<Refusal> {
@@ -16,11 +14,8 @@ pub(crate) fn authorize(local: &LocalNode, hello: &Hello, me: &NodeInfo) -> Opti
         return Some(Refusal::OtherVersion(PROTOCOL));
     }
     // Only a member is called with its directory. Its address may belong to a node with another ID by now.
-    if let (Some(mine), Some(theirs), Some(_)) = (me.cluster_id, caller.cluster_id, hello.target_directory)
-        && mine != theirs
-        && mine & ORIGIN_BITS == theirs & ORIGIN_BITS
-    {
-        local.alerts.raise_expiring(AlertKey::FormerCluster, former_cluster(caller.node_id, theirs));
+    if hello.target_directory.is_some() && related_clusters::is_related(local, caller) {
+        related_clusters::report(local, caller);
     }
     if hello.target != me.node_id || caller.node_id == me.node_id {
         if hello.target_directory.is_some()
@@ -54,13 +49,6 @@ pub(crate) fn authorize(local: &LocalNode, hello: &Hello, me: &NodeInfo) -> Opti
         _ => {}
     }
     authorize_member(local, hello, me)
-}
-
-fn former_cluster(caller: NodeId, cluster: u128) -> String {
-    format!(
-        "node {caller} of the cluster from before a recovery or restore ({cluster:032x}) is running. If that cluster \
-         has a majority, both accept writes: stop its nodes, and move their data directories away"
-    )
 }
 
 fn authorize_member(local: &LocalNode, hello: &Hello, me: &NodeInfo) -> Option<Refusal> {
@@ -219,7 +207,7 @@ fn wiped(id: NodeId, address: &Endpoint) -> String {
 }
 
 /// Advice for making a node that lost its data a voter again.
-pub(super) fn replacement(id: NodeId, address: &str) -> String {
+pub(crate) fn replacement(id: NodeId, address: &str) -> String {
     format!(
         "restart it with an unused `--node-id NEW_ID` and run `raft-namesrv members replace {id} \
          {}`",

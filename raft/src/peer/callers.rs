@@ -94,6 +94,14 @@ pub(super) async fn shake_hands(
     Some(CallerConnection { stream, caller, channel: request.channel, ended })
 }
 
+/// Runs the handshake with a caller, and hangs up. Returns the caller if it is authentic and was refused.
+pub(crate) async fn refused_caller(local: &LocalNode, stream: BoxedStream, from: &str) -> Option<NodeInfo> {
+    match timeout(HANDSHAKE_MAX, accept(local, stream, from)).await {
+        Ok(Err(HandshakeError::Refused(_, caller))) => Some(*caller),
+        _ => None,
+    }
+}
+
 async fn accept(
     local: &LocalNode,
     stream: BoxedStream,

@@ -7,6 +7,7 @@ use super::endpoint::Endpoint;
 use super::handshake::{ChannelKind, HandshakeError, Refusal};
 use super::incarnation::exchange_with_server;
 use super::node_info::NodeInfo;
+use super::related_clusters;
 use crate::api::{AlertKey, NodeId};
 use crate::limits::ADDRESSES_PER_NAME_MAX;
 use crate::local::LocalNode;
@@ -170,6 +171,9 @@ impl Dialer {
         }
         for DialFailure { at, error } in failed {
             match error {
+                HandshakeError::Refused(_, found) if related_clusters::is_related(local, found) => {
+                    related_clusters::note_refusal(local, found);
+                }
                 // A name may resolve to several nodes. It is only wrong if none of them is the target.
                 HandshakeError::Refused(Refusal::OtherNode(_), _) if !all_are_others(failed) => {}
                 HandshakeError::Refused(Refusal::OtherNode(_), found)

@@ -11,6 +11,7 @@
 //! - [`node_info`]: a node's description of itself.
 //! - [`handshake`]: mutual authentication with the shared secret.
 //! - [`tls`]: encryption and certificate name checks.
+//! - [`related_clusters`]: the nodes of a cluster from before or after a restore.
 //! - [`authorize`]: whether to talk to an authenticated node.
 //! - [`connector`]: connects to a single address.
 //! - [`incarnation`]: detects and fences processes that run on a copy of a data directory.
@@ -39,6 +40,7 @@ pub(crate) mod latency;
 pub(crate) mod message;
 pub(crate) mod node_info;
 pub(crate) mod peers;
+pub(crate) mod related_clusters;
 pub(crate) mod server;
 pub(crate) mod slots;
 mod stream;

@@ -2,6 +2,7 @@
 
 use crate::local::LocalNode;
 use serde::{Deserialize, Serialize};
+use std::sync::atomic::Ordering;
 use storage::{ClusterVersion, LogId, Vote};
 
 /// Capability: the node switches to TLS after the handshake.
@@ -9,6 +10,8 @@ pub(crate) const ENCRYPTS: u64 = 2;
 /// The capabilities that every peer has: incarnations (1), typed refusals (4) and probes (8). Release 0.1.4 does without
 /// each unless it is announced.
 const ALWAYS: u64 = 1 | 4 | 8;
+/// State: the node has no leader. A vote alone does not show that, because it outlasts the leader's majority.
+const LEADERLESS: u64 = 16;
 /// Bits 8 to 15 of [`NodeInfo::capabilities`] hold the highest supported cluster version. The others are flags.
 const KNOWN_VERSION_SHIFT: u32 = 8;
 
@@ -34,11 +37,12 @@ impl NodeInfo {
     /// Returns this node's current info.
     pub(crate) fn of(local: &LocalNode) -> Self {
         let log = local.log.state();
+        let leaderless = if local.has_leader.load(Ordering::Relaxed) { 0 } else { LEADERLESS };
         Self {
             cluster_id: local.directory.cluster_id(),
             node_id: local.id(),
             directory_id: local.directory_id,
-            capabilities: capabilities(local.options.known_version) | encrypts(local),
+            capabilities: capabilities(local.options.known_version) | encrypts(local) | leaderless,
             vote: log.vote,
             last: log.last,
             members_at: local.members.load().committed.at,
@@ -50,6 +54,11 @@ impl NodeInfo {
     pub(crate) fn known_version(&self) -> ClusterVersion {
         let [_, version, ..] = self.capabilities.to_le_bytes();
         ClusterVersion(version)
+    }
+
+    /// The leader that the node follows or is, if that has a majority.
+    pub(crate) fn leader(&self) -> Option<u64> {
+        self.vote.filter(|vote| vote.committed && self.capabilities & LEADERLESS == 0).map(|vote| vote.node)
     }
 
     /// Whether the node's build is too old to run beside this one.

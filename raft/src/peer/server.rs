@@ -28,7 +28,7 @@ use tokio::time::{Instant, interval_at, sleep};
 /// The interval between keepalive frames while a request is being handled.
 const WORKING_INTERVAL: Duration = Duration::from_secs(1);
 /// The backoff after a failed accept, for example when file descriptors run out.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Longer than a distant node's handshake, and shorter than the timeout for a silent connection.
 const CROWD_CHECK_DELAY: Duration = Duration::from_secs(1);
 

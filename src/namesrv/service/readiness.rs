@@ -3,7 +3,7 @@
 //! `raft/src/monitor/state.rs`.
 
 use raft::util::RunningClock;
-use raft::{Lag, Member, Node, NodeId, NodeState, Phase};
+use raft::{Lag, Member, Node, NodeId, NodeState, Phase, Superseded};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -53,6 +53,7 @@ pub(crate) enum Preparation {
 pub(crate) enum LeftBehind {
     MemberHasLeader(NodeId),
     LaterElection { broker: Name, epoch: i32 },
+    Superseded(Superseded),
 }
 
 /// Reasons to keep clients away although the tables are fine. The default values do not block readiness.
@@ -346,6 +347,14 @@ impl fmt::Display for NotReady {
                 f,
                 "cut off: the other nodes have elected a master of {broker} in epoch {epoch}. It serves again once it \
                  has a leader. If the others are gone by now, restart it to serve its outdated routes"
+            ),
+            Self::LeftBehind(LeftBehind::Superseded(Superseded::Fenced)) => f.write_str(
+                "fenced: its data directory is outdated for good. See `raft-namesrv docs data-directory`",
+            ),
+            Self::LeftBehind(LeftBehind::Superseded(Superseded::NewerCluster(id))) => write!(
+                f,
+                "superseded: node {id} is in a newer cluster, from a restore or recovery. Give this node an empty data \
+                 directory, and add it to that cluster (`raft-namesrv docs backup`)"
             ),
             Self::Drained => {
                 f.write_str("drained: accepts no clients until a restart or `raft-namesrv drain --undo`")

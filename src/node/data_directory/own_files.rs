@@ -8,7 +8,7 @@ use storage::directory::{
     LOCK_FILE, LOG_DIR, SNAPSHOTS_DIR, STAGING_DIR, TOKENS_FILE, is_hidden, is_leftover,
 };
 use storage::log::is_log_file;
-use storage::marker::MARKER_FILE;
+use storage::marker::{MARKER_FILE, REFUSED_PREFIX};
 use storage::snapshots::SledSnapshots;
 
 /// An empty file in the data directory that marks adoption as finished. Without it, every restart with the
@@ -73,7 +73,8 @@ impl Kind {
             (Self::Data, MARKER_FILE | STAGING_DIR) => Some(self),
             (Self::Data, _) if NOTES.contains(&name) => Some(self),
             (Self::Data, _) => {
-                (is_leftover(name) || name.strip_prefix(OLD_FILES_PREFIX).is_some_and(is_id)).then_some(self)
+                let has_id = |prefix| name.strip_prefix(prefix).is_some_and(is_id);
+                (is_leftover(name) || has_id(OLD_FILES_PREFIX) || has_id(REFUSED_PREFIX)).then_some(self)
             }
             (Self::Log, _) => is_log_file(name).then_some(self),
             (Self::Snapshots, _) => {

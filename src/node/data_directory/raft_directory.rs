@@ -63,6 +63,14 @@ impl raft::Directory for RaftDirectory {
         self.marker.save_outdated(at)
     }
 
+    fn is_refused(&self) -> io::Result<bool> {
+        self.marker.is_refused()
+    }
+
+    fn save_refused(&self) -> io::Result<()> {
+        self.marker.save_refused()
+    }
+
     fn lost_file(&self) -> Option<&Path> {
         self.lost.get().map(PathBuf::as_path)
     }

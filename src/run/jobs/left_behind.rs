@@ -36,14 +36,17 @@ pub(in crate::run) async fn watch(running: RunningNode) {
 async fn look_for_proof(running: &RunningNode) {
     let mut evidence = Evidence::default();
     loop {
-        let (members, ()) = join(members_with_a_leader(running), sleep(CHECK_INTERVAL)).await;
-        evidence.note_members(&members, Instant::now());
         let state = running.node.state().borrow().clone();
+        let is_settled = state.leaderless_for >= SETTLED_AFTER;
         // A process that has never had a leader cannot tell how old an epoch is.
-        if state.phase == Phase::Recovered && state.leaderless_for >= SETTLED_AFTER {
+        if state.phase == Phase::Recovered && is_settled {
             evidence.note_epochs(running.service.controller.epochs_ahead());
         }
-        running.service.set_left_behind(evidence.proof());
+        // A cluster that only holds an election keeps its clients, even beside a restored one.
+        let superseded = running.node.superseded().filter(|_| state.phase != Phase::Recovered || is_settled);
+        running.service.set_left_behind(superseded.map(LeftBehind::Superseded).or_else(|| evidence.proof()));
+        let (members, ()) = join(members_with_a_leader(running), sleep(CHECK_INTERVAL)).await;
+        evidence.note_members(&members, Instant::now());
     }
 }
 

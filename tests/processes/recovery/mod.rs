@@ -4,3 +4,4 @@ pub(crate) mod backup;
 mod deleted_files;
 mod recover;
 mod scheduled_backups;
+mod superseded;

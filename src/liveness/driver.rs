@@ -277,6 +277,23 @@ impl Liveness {
         }
     }
 
+    /// Returns those addresses of a broker name that a running node has heard. Returns `None` unless this node leads
+    /// and can tell yet.
+    pub(crate) fn heard_among(&self, broker: &str, addresses: &[Name]) -> Option<Vec<Name>> {
+        self.driver.with_table(|tracker, table| {
+            let (leader, table) = tracker.leader.as_ref().zip(table)?;
+            let mut heard = Vec::new();
+            for address in addresses {
+                if let Some(key) = table.broker_key(broker, address)
+                    && leader.has_heard(table, &key)?
+                {
+                    heard.push(address.clone());
+                }
+            }
+            Some(heard)
+        })
+    }
+
     /// Returns the status of the other nodes, based on their reports. Empty except on the leader.
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeStatus> {

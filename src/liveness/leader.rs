@@ -73,6 +73,14 @@ impl Leader {
         self.decides.then(|| self.leases.iter().filter(|lease| lease.is_unheard()).count() as u64)
     }
 
+    /// Returns whether a running node has heard a broker that is in the table, or `None` until the nodes have reported.
+    pub(super) fn has_heard(&self, table: &RouteInfo, broker: &BrokerKey) -> Option<bool> {
+        let Some(live) = table.live(broker) else { return Some(false) };
+        // The lease of a registration that was just applied is still to come.
+        let lease = self.leases.get(broker).filter(|lease| lease.incarnation == live.incarnation);
+        if lease.is_some_and(Lease::is_unheard) { self.decides.then_some(false) } else { Some(true) }
+    }
+
     /// Records that a node received a heartbeat `idle_ms` ago. Returns whether the broker has a lease.
     pub(super) fn heartbeat(&mut self, now: Now, node: NodeId, broker: &BrokerKey, idle_ms: u64) -> bool {
         let at = now.before(idle_ms);

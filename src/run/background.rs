@@ -37,7 +37,8 @@ impl BackgroundTasks {
         outbox: Option<Outbox>,
     ) -> Self {
         let (node, service) = (&running.node, Arc::clone(&running.service));
-        let (min_broker_ids, following) = min_broker_id::follow(node, Arc::clone(&running.notices));
+        let (min_broker_ids, following) =
+            min_broker_id::follow(node, running.liveness.clone(), Arc::clone(&running.notices));
         let mut tasks = Self::new(node);
         tasks.spawn("readiness and controller", async move { service.follow().await });
         tasks.spawn("min-broker-id changes", following);

@@ -115,7 +115,7 @@ fn notice_fields(notice: &RemotingCommand) -> (i32, i64, Option<&str>) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_change_causes_one_notice_and_a_restart_none() {
+async fn each_change_causes_one_notice_to_the_brokers_that_were_heard() {
     let mut nodes = simulated::cluster(3).await;
     let (mut one, mut two) = (Port::open().await, Port::open().await);
     let lowest = member(0, Port::open().await.address);
@@ -166,12 +166,19 @@ async fn each_change_causes_one_notice_and_a_restart_none() {
     for node in &nodes {
         node.ready().await;
     }
-    nodes::leader(&nodes).await;
-    let _connection = join(&nodes[0], &lowest).await;
+    // Only a follower hears the first slave. The second is known from the stored data alone, as after a restore.
+    let follower = &nodes[(nodes::leader(&nodes).await + 1) % 3];
+    let _first = join(follower, &first).await;
+    let connection = join(&nodes[0], &lowest).await;
     assert_eq!(notice_fields(&one.next().await).1, 0);
-    assert_eq!(notice_fields(&two.next().await).1, 0);
     nodes::same_revision(&nodes).await;
     assert_eq!(notices_queued(&nodes), 1, "only the change after the restart may cause a notice");
+
+    let _second = join(follower, &second).await;
+    drop(connection);
+    for port in [&mut one, &mut two] {
+        assert_eq!(notice_fields(&port.next().await).1, 1, "a broker that no node had heard got a notice");
+    }
     assert!(one.is_empty() && two.is_empty());
     for node in nodes {
         node.stop().await;

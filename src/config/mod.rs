@@ -352,12 +352,44 @@ impl Config {
         self.replicated.push((key.into(), value.into()));
     }
 
+    /// Makes the checks that precede a start, and records their warnings.
+    ///
+    /// # Errors
+    /// The node must not start. The message says what to change.
+    pub(crate) fn check_start(&mut self) -> Result<(), String> {
+        self.compare_with_last_start()?;
+        self.check_security()?;
+        self.check_single_node()
+    }
+
+    /// Refuses to create a cluster of one node with settings that suggest a forgotten `members` line.
+    fn check_single_node(&self) -> Result<(), String> {
+        let (id, listen) = (self.node.node_id, self.peer_listen);
+        let sign = match id {
+            1 if self.authenticates_peers() => "a peer secret or certificate",
+            1 => return Ok(()),
+            _ => "an ID other than 1",
+        };
+        // No member list can name a port that is chosen at the start.
+        if !self.node.members.is_empty() || listen.port() == 0 || data_directory::has_cluster(&self.node.data)
+        {
+            return Ok(());
+        }
+        let own =
+            if listen.ip().is_unspecified() { format!("HOST:{}", listen.port()) } else { listen.to_string() };
+        Err(format!(
+            "node {id} has {sign}, but neither data nor members, so it would become a cluster of its own. For a node of a \
+             cluster, set members=1=HOST:PEERPORT,2=HOST:PEERPORT,… as on the other nodes. For a single node, set \
+             members={id}={own}"
+        ))
+    }
+
     /// Finds the cluster settings that were edited since the last start in the data directory.
     ///
     /// # Errors
     /// The node would start without something that its settings ask for: it has no data and a key is misspelled, or an
     /// edited value is invalid.
-    pub(crate) fn compare_with_last_start(&mut self) -> Result<(), String> {
+    fn compare_with_last_start(&mut self) -> Result<(), String> {
         if !self.near_misses.is_empty() && !data_directory::has_cluster(&self.node.data) {
             return Err(self.near_misses.join("\n"));
         }

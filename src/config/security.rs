@@ -31,7 +31,7 @@ impl Config {
         self.insecure_peers || self.authenticates_peers()
     }
 
-    fn authenticates_peers(&self) -> bool {
+    pub(super) fn authenticates_peers(&self) -> bool {
         let options = &self.node.credentials;
         !(options.peer_secret_file.is_empty()
             && options.peer_secret.expose().is_empty()
@@ -42,7 +42,7 @@ impl Config {
     ///
     /// # Errors
     /// The settings are unsafe or inconsistent. The message names the one to change.
-    pub(crate) fn check_security(&mut self) -> Result<(), String> {
+    pub(super) fn check_security(&mut self) -> Result<(), String> {
         if !self.peer_listen.ip().is_loopback() && !self.authenticates_peers() {
             let open =
                 format!("anyone who can reach the peer port {} can impersonate a node", self.peer_listen);

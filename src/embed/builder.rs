@@ -81,7 +81,8 @@ impl NodeBuilder {
     }
 
     /// Sets the ids and peer addresses of a new cluster. They must be identical on every node. By default,
-    /// the node forms a single-node cluster.
+    /// the node forms a single-node cluster. With a peer secret, a peer certificate or an id other than 1, a single node
+    /// must list itself.
     pub fn members(self, members: impl IntoIterator<Item = (u64, impl Display)>) -> Self {
         let members: Vec<_> = members.into_iter().map(|(id, address)| format!("{id}={address}")).collect();
         self.set("members", members.join(","))

@@ -117,7 +117,7 @@ async fn serve(args: Args) -> Result<(), Failure> {
     }
     config.take_java_kv_file(is_drop_in).map_err(Failure::refused)?;
     if print {
-        if let Err(why) = config.compare_with_last_start().and_then(|()| config.check_security()) {
+        if let Err(why) = config.check_start() {
             config.warnings.push(format!("a node would not start: {why}"));
         }
         for warning in &config.warnings {

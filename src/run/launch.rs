@@ -24,7 +24,7 @@ impl Launch {
     pub(crate) async fn prepare(mut config: Config, identity: Identity) -> Result<Self, RunError> {
         config.node.data = paths::absolute(&config.node.data);
         let pod = Pod::of(&config, identity.clone());
-        let checked = config.compare_with_last_start().and_then(|()| config.check_security());
+        let checked = config.check_start();
         if let Err(why) =
             checked.and_then(|()| pod.as_ref().map_or(Ok(()), |_| pod::check_http(&config, &identity)))
         {

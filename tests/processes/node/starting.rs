@@ -93,3 +93,23 @@ fn empty_environment_variable_counts_as_unset() {
     let variables = variables.map(|name| format!("RAFT_NAMESRV_{name}"));
     assert_eq!(printed(&variables.each_ref().map(String::as_str)), printed(&[]));
 }
+
+#[test]
+fn forgotten_members_line_creates_no_cluster() {
+    use crate::process::{free_address, run};
+    for (sign, id) in [("--node-id=4", 4), ("--peer-secret=sesame-of-all-peers", 1)] {
+        let dir = tempfile::tempdir().unwrap();
+        let (data, peers) = (dir.path().join("data"), free_address());
+        let flags = [sign, "--peer-listen", &peers];
+        let serve =
+            [&["serve", "--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()], &flags[..]].concat();
+        let printed = run(&[&serve[..], &["-p"]].concat());
+        assert!(String::from_utf8_lossy(&printed.stderr).contains("a node would not start"), "{printed:?}");
+        let (code, text) = failure_of(&serve);
+        let line = format!("members={id}={peers}");
+        assert!(code == 1 && text.trim_end().ends_with(&line) && !data.exists(), "{text}");
+
+        Node::start(&data, &[&flags[..], &[&format!("-D{line}")]].concat()).stop();
+        Node::start(&data, &flags);
+    }
+}

@@ -4,14 +4,14 @@
 use super::LOG_FILE_KEY;
 use super::kv_file::{KvConfigFile, KvImport};
 use super::{Config, PropertiesFile, environment};
-use crate::node::data_directory::{self, KV_IMPORTED_FILE, KV_PENDING_FILE};
+use crate::node::data_directory::{self, KV_IMPORTED_FILE, KV_PENDING_FILE, holds_a_node, is_in_use};
 use crate::util::text::shell_word;
 use crate::util::{paths, text};
 use nix::unistd::{Uid, User};
 use rustix::fs::Access;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use storage::marker::MARKER_FILE;
 
 /// The variables that `runserver.sh` passes to the JVM, in that order.
 const VARIABLES: [&str; 2] = ["JAVA_OPT", "JAVA_OPT_EXT"];
@@ -21,6 +21,8 @@ const RENAMED: [(&str, &str); 1] = [("rocketmq.serialize.type", "serializeType")
 const LOG_FILE: &str = "logs/rocketmqlogs/namesrv.log";
 /// Java's KV file, below `user.home`.
 const KV_FILE: &str = "namesrv/kvConfig.json";
+/// With the port, the name of the default data directory, which is beside that file.
+const DIRECTORY_PREFIX: &str = "raft-";
 
 /// If `is_drop_in`, applies the settings found in the `-D` options of [`VARIABLES`], and makes Java's log file the
 /// default. Otherwise warns that those options are ignored.
@@ -60,12 +62,6 @@ pub(crate) fn given_home() -> Option<PathBuf> {
     given.map(|home| text::undecorated(home).into())
 }
 
-/// Returns the default data directory of `mqnamesrv`. Java's state does not depend on the working directory, so start
-/// scripts change that freely. `local` is the default of `serve`.
-pub(crate) fn drop_in_directory(local: &Path, port: u16) -> PathBuf {
-    Homes::find().data_directory(local, port)
-}
-
 /// The directories that may be meant by "home".
 struct Homes {
     /// `-Duser.home`, which Java prefers.
@@ -98,13 +94,45 @@ impl Homes {
         [&self.given].into_iter().chain(others).flatten().map(move |home| home.join(path))
     }
 
-    /// Existing data comes first, and then a directory that the user has made.
-    fn data_directory(&self, local: &Path, port: u16) -> PathBuf {
-        let in_homes: Vec<_> = self.in_javas(&format!("namesrv/raft-{port}")).collect();
-        let all = || [local].into_iter().chain(in_homes.iter().map(PathBuf::as_path));
-        let with_a_node = all().find(|path| path.join(MARKER_FILE).exists());
-        let usable = || all().find(|path| if *path == local { path.exists() } else { can_write(path) });
-        with_a_node.or_else(usable).unwrap_or(local).to_owned()
+    /// Returns the data directory of `mqnamesrv`, and why it must not be used. `local` is the default of `serve`.
+    fn data_directory(&self, local: &Path, port: u16) -> (PathBuf, Option<String>) {
+        let in_homes: Vec<_> = self.in_javas(&format!("namesrv/{DIRECTORY_PREFIX}{port}")).collect();
+        let shown = |path: &Path| shell_word(&paths::absolute(path).to_string_lossy());
+        match (in_homes.iter().find(|path| holds_a_node(path)), holds_a_node(local)) {
+            (Some(home), true) if home.canonicalize().ok() != local.canonicalize().ok() => {
+                let (local, other) = (shown(local), shown(home));
+                let why = format!(
+                    "both {local} and {other} hold a node; set dataDirectory to the one to use, or move the other away"
+                );
+                return (home.clone(), Some(why));
+            }
+            (_, true) => return (local.to_owned(), None),
+            (Some(home), false) => return (home.clone(), None),
+            (None, false) => {}
+        }
+        let Some(new) = in_homes.iter().find(|path| can_write(path)) else { return (local.to_owned(), None) };
+        let why = self.stopped_node().filter(|_| !new.exists()).map(|stopped| {
+            let (stopped, new) = (shown(&stopped), shown(new));
+            format!(
+                "port {port} has no data directory yet, but {stopped} holds a stopped node. If only the port has changed, \
+                 set dataDirectory to that directory. To start an empty node instead, run `mkdir -p {new}`"
+            )
+        });
+        (new.clone(), why)
+    }
+
+    /// Returns the default directory of any port whose node is in a cluster and does not run.
+    fn stopped_node(&self) -> Option<PathBuf> {
+        let entries = self.in_javas("namesrv").flat_map(fs::read_dir).flatten().flatten();
+        let is_default = |entry: &fs::DirEntry| {
+            entry
+                .file_name()
+                .to_string_lossy()
+                .strip_prefix(DIRECTORY_PREFIX)
+                .is_some_and(|port| port.parse::<u16>().is_ok())
+        };
+        let paths = entries.filter(is_default).map(|entry| entry.path());
+        paths.filter(|path| holds_a_node(path) && data_directory::has_cluster(path) && !is_in_use(path)).min()
     }
 }
 
@@ -123,6 +151,13 @@ fn setting(option: &str) -> Option<(&str, &str)> {
 }
 
 impl Config {
+    /// Moves the default data directory to Java's home. Java's state does not depend on the working directory, so start
+    /// scripts change that freely.
+    pub(crate) fn use_javas_home(&mut self) {
+        (self.node.data, self.unclear_directory) =
+            Homes::find().data_directory(&self.node.data, self.listen.port());
+    }
+
     /// Looks for Java's KV file. As `mqnamesrv`, a node without data takes the entries along for a new cluster. Any
     /// other warns that they are not loaded. The default path counts only if this node replaces a Java nameserver.
     ///
@@ -165,10 +200,18 @@ mod tests {
     fn data_stays_where_it_is_and_is_new_in_javas_home() {
         for (files, expected) in [
             ("", "account/namesrv/raft-1"),
-            ("data/", "data"),
+            ("data/", "account/namesrv/raft-1"),
+            ("data/log/ data/other", "account/namesrv/raft-1"),
+            ("data/marker", "data"),
+            ("data/lock data/snapshots/", "data"),
+            ("data/marker account/namesrv/raft-2/marker", "data"),
+            ("account/namesrv/raft-2/marker", "refused"),
+            ("variable/namesrv/raft-2/marker", "refused"),
+            ("account/namesrv/raft-2/marker account/namesrv/raft-1/", "account/namesrv/raft-1"),
+            ("account/namesrv/raft-2/ account/namesrv/raft-2.old/marker", "account/namesrv/raft-1"),
             ("account", "variable/namesrv/raft-1"),
             ("account variable", "data"),
-            ("data/marker account/namesrv/raft-1/marker", "data"),
+            ("data/marker account/namesrv/raft-1/marker", "refused"),
             ("data/ account/namesrv/raft-1/marker", "account/namesrv/raft-1"),
             ("variable/namesrv/raft-1/marker", "variable/namesrv/raft-1"),
         ] {
@@ -182,7 +225,8 @@ mod tests {
                 }
             }
             let homes = Homes { given: None, variable: Some(at("variable")), account: Some(at("account")) };
-            assert_eq!(homes.data_directory(&at("data"), 1), at(expected), "with {files}");
+            let (chosen, refusal) = homes.data_directory(&at("data"), 1);
+            assert_eq!(refusal.map_or(chosen, |_| at("refused")), at(expected), "with {files}");
         }
     }
 

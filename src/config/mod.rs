@@ -35,7 +35,7 @@ pub(crate) use file::PropertiesFile;
 pub(crate) use file::read_replicated;
 pub(crate) use help::settings_help;
 #[cfg(feature = "cli")]
-pub(crate) use java_launch::{drop_in_directory, given_home, take_java_options};
+pub(crate) use java_launch::{given_home, take_java_options};
 pub(crate) use members::parse_member;
 pub(crate) use members::{Members, parse_node_id};
 #[cfg(feature = "cli")]
@@ -148,6 +148,8 @@ pub(crate) struct Config {
     chooses_client_checks: bool,
     /// An error for each unknown key that resembles one of ours.
     near_misses: Vec<String>,
+    /// Why the default data directory may not be the one that is meant.
+    unclear_directory: Option<String>,
     /// Warnings to log at startup.
     pub warnings: Vec<String>,
 }
@@ -228,6 +230,7 @@ impl Config {
             invalid: Vec::new(),
             chooses_client_checks: false,
             near_misses: Vec::new(),
+            unclear_directory: None,
             warnings: Vec::new(),
             node,
         }
@@ -357,6 +360,7 @@ impl Config {
     /// # Errors
     /// The node must not start. The message says what to change.
     pub(crate) fn check_start(&mut self) -> Result<(), String> {
+        self.unclear_directory.clone().map_or(Ok(()), Err)?;
         self.compare_with_last_start()?;
         self.check_security()?;
         self.check_single_node()

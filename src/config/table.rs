@@ -34,7 +34,7 @@ const GENERAL: &[Setting] = &[
         "dataDirectory",
         |c| Slot::Path(&mut c.node.data),
         "a directory",
-        "holds the log, snapshots and the node's identity; created if missing. As mqnamesrv, the default is namesrv/raft-PORT in the home directory, unless ./data exists",
+        "holds the log, snapshots and the node's identity; created if missing. As mqnamesrv, the default is namesrv/raft-PORT in the home directory, unless ./data holds a node",
     )
     .with_flag("--data", "RAFT_NAMESRV_DATA"),
     Setting::text(

@@ -3,9 +3,8 @@
 use crate::cli::target::Addresses;
 use crate::cli::{Failure, identity, output};
 use crate::config::{
-    Config, Flags, Members, PropertiesFile, check_listen, check_unknown, drop_in_directory, near_miss,
-    parse_advertised, parse_listen, parse_node_id, parse_serialization, settings_help, take_environment,
-    take_java_options,
+    Config, Flags, Members, PropertiesFile, check_listen, check_unknown, near_miss, parse_advertised,
+    parse_listen, parse_node_id, parse_serialization, settings_help, take_environment, take_java_options,
 };
 use crate::node::data_directory::has_cluster;
 use crate::node::data_directory::image;
@@ -238,7 +237,7 @@ impl Args {
         let mut config = Config::new(self.flags()?, file).map_err(Failure::refused)?;
         config.warnings.extend(warnings);
         if is_in_javas_home {
-            config.node.data = drop_in_directory(&config.node.data, config.listen.port());
+            config.use_javas_home();
         }
         Ok((config, variables))
     }

@@ -28,17 +28,17 @@ use marked_snapshots::MarkedSnapshots;
 use raft::NodeId;
 use raft::util::on_thread;
 use raft_directory::RaftDirectory;
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use storage::directory::{Directory, LOCK_FILE, OpenError, Opened};
+use storage::directory::{Directory, LOCK_FILE, OpenError, Opened, SNAPSHOTS_DIR, STAGING_DIR};
 use storage::disk::{DiskGuard, FileSystemSpace, SpaceLimits};
 use storage::files::SystemFiles;
 use storage::log::{Log, LogOptions, LogState};
-use storage::marker::Marker;
+use storage::marker::{MARKER_FILE, Marker};
 use storage::runtime::Runtime;
 use storage::snapshots::{RUNBOOK, SledSnapshots, SnapshotError, Snapshots};
 use storage::{ClusterVersion, LogId};
@@ -101,6 +101,18 @@ pub(crate) async fn open(
 pub(crate) fn has_cluster(data: &Path) -> bool {
     let is_new = |marker: Option<Marker>| marker.is_none_or(|marker| marker.cluster_id.is_none());
     data.exists() && !Directory::read_marker(data, &SystemFiles).is_ok_and(is_new)
+}
+
+/// Returns whether a directory has a node's data, even if its marker is lost or a recovery was interrupted.
+pub(crate) fn holds_a_node(data: &Path) -> bool {
+    let has = |name| data.join(name).exists();
+    has(MARKER_FILE) || has(LOCK_FILE) && (has(SNAPSHOTS_DIR) || has(STAGING_DIR))
+}
+
+/// Returns whether a process has the directory open.
+pub(crate) fn is_in_use(data: &Path) -> bool {
+    File::open(data.join(LOCK_FILE))
+        .is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
 
 /// Replaces a small file in an open data directory, atomically and durably.

@@ -9,13 +9,12 @@ use std::process::{Command, Output};
 
 /// Its data is in `dir`, and so stays out of the developer's home directory.
 pub(super) fn mqnamesrv(dir: &Path) -> Command {
-    std::fs::create_dir_all(dir.join("data")).unwrap();
     let link = dir.join("mqnamesrv");
     if !link.exists() {
         std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_raft-namesrv"), &link).unwrap();
     }
     let mut command = command_for(link.to_str().unwrap());
-    command.current_dir(dir).env("HOME", dir);
+    command.current_dir(dir).env("HOME", dir).env("RAFT_NAMESRV_DATA", dir.join("data"));
     command
 }
 

@@ -8,15 +8,19 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// Starts in a new working directory, as after the installation of another tarball.
+/// Starts in a new working directory with an unrelated `data`, as after the installation of another tarball.
 fn in_home(home: &Path, entries: Option<&Value>) -> Command {
     fs::create_dir_all(home.join("namesrv")).unwrap();
     if let Some(entries) = entries {
         fs::write(home.join("namesrv/kvConfig.json"), json!({"configTable": entries}).to_string()).unwrap();
     }
     let mut command = mqnamesrv(home);
-    command.current_dir(tempfile::tempdir_in(home).unwrap().keep());
-    command.env("JAVA_OPT", format!("-Duser.home={}", home.display())).args(["--listen", "127.0.0.1:0"]);
+    let working = tempfile::tempdir_in(home).unwrap().keep();
+    fs::create_dir(working.join("data")).unwrap();
+    command.current_dir(working).env_remove("RAFT_NAMESRV_DATA");
+    command
+        .env("JAVA_OPT", format!("-Duser.home={}", home.display()))
+        .env("RAFT_NAMESRV_LISTEN", "127.0.0.1:0");
     command
 }
 
@@ -118,4 +122,36 @@ fn options_expand_the_home_directory_unless_the_path_exists_as_written() {
     let kept = run(&["serve", "-p", "--data=~/old"]);
     assert!(String::from_utf8_lossy(&kept.stdout).contains("dataDirectory=~/old\n"), "{kept:?}");
     assert_eq!(String::from_utf8_lossy(&kept.stderr).matches("not expanded").count(), 1, "{kept:?}");
+}
+
+#[test]
+fn another_port_gets_no_empty_directory_beside_a_stopped_node() {
+    let home = tempfile::tempdir().unwrap();
+    let on_port = |address: &str| {
+        let mut command = in_home(home.path(), None);
+        command.args(["--listen", address, "--peer-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0"]);
+        command
+    };
+    let directory = |address: &str| home.path().join(address.replace("127.0.0.1:", "namesrv/raft-"));
+    let [trial, beside, later] = [(); 3].map(|()| free_address());
+    let node = start(on_port(&trial));
+    stdout_of(&["kv", "put", "n", "k", "v", "-n", &node.at()]);
+    let _beside_a_running_node = start(on_port(&beside));
+    assert_eq!(node.terminate(), 0);
+
+    let warnings = String::from_utf8(on_port(&later).arg("-p").output().unwrap().stderr).unwrap();
+    assert!(
+        warnings.contains(&format!("{} holds a stopped node", directory(&trial).display())),
+        "{warnings}"
+    );
+    let refused = on_port(&later).output().unwrap();
+    let advice = format!("`mkdir -p {}`", directory(&later).display());
+    assert!(String::from_utf8_lossy(&refused.stderr).contains(&advice), "{refused:?}");
+    assert!(refused.status.code() == Some(1) && !directory(&later).exists());
+
+    let mut moved = on_port(&later);
+    moved.arg(format!("-DdataDirectory={}", directory(&trial).display()));
+    assert_eq!(value(&start(moved), "n", "k").as_deref(), Some("v"));
+    fs::create_dir(directory(&later)).unwrap();
+    assert_eq!(value(&start(on_port(&later)), "n", "k"), None);
 }

@@ -42,7 +42,7 @@ pub(crate) struct Args {
     /// Also exit with code 5 if a broker needs attention, a topic has no writable queue, or their health is unknown
     #[arg(long)]
     check_brokers: bool,
-    /// Ignore the alerts about controlled broker groups and different aclModes in the exit code and in --wait
+    /// Ignore the alerts about controlled broker groups, different aclModes and Java's KV file in the exit code and in --wait
     #[arg(long, conflicts_with = "check_brokers")]
     nodes_only: bool,
     /// Refresh until Ctrl-C; with --json, print one document per line
@@ -64,9 +64,9 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         return refresh::run(args).await;
     }
     let begun = Instant::now();
-    // The modes differ throughout the rolling restart that changes them.
-    let is_ignorable =
-        |alert: &AlertView| alert.is_about_groups() || alert.key == cluster_key(&AlertKey::AclModes);
+    // The modes differ throughout the rolling restart that changes them, and Java's file is no concern of a restart.
+    let others = [AlertKey::AclModes, AlertKey::JavaKvFile].map(|key| cluster_key(&key));
+    let is_ignorable = |alert: &AlertView| alert.is_about_groups() || others.contains(&alert.key);
     let counts = |alert: &AlertView| !(args.nodes_only && is_ignorable(alert));
     let is_healthy =
         |status: &Status| status.survey.open_alerts(counts).is_empty() && status.check_brokers(args).is_ok();

@@ -2,9 +2,9 @@
 //! its home directory.
 
 use super::LOG_FILE_KEY;
-use super::kv_file::{KvConfigFile, KvImport};
+use super::kv_file::{JavaKvFile, KvConfigFile, KvImport};
 use super::{Config, PropertiesFile, environment};
-use crate::node::data_directory::{self, KV_IMPORTED_FILE, KV_PENDING_FILE, holds_a_node, is_in_use};
+use crate::node::data_directory::{self, KV_PENDING_FILE, holds_a_node, is_in_use};
 use crate::util::text::shell_word;
 use crate::util::{paths, text};
 use nix::unistd::{Uid, User};
@@ -158,8 +158,8 @@ impl Config {
             Homes::find().data_directory(&self.node.data, self.listen.port());
     }
 
-    /// Looks for Java's KV file. As `mqnamesrv`, a node without data takes the entries along for a new cluster. Any
-    /// other warns that they are not loaded. The default path counts only if this node replaces a Java nameserver.
+    /// Looks for Java's KV file. A node without data takes the entries along for a new cluster. The default path counts
+    /// only if this node replaces a Java nameserver.
     ///
     /// # Errors
     /// The file is needed, and cannot be read.
@@ -176,18 +176,14 @@ impl Config {
         let has_content = |path: &PathBuf| path.metadata().is_ok_and(|file| file.is_file() && file.len() > 0);
         let (Some(path), data) = (found.filter(has_content), &self.node.data) else { return Ok(()) };
         let is_first_start = !data_directory::has_cluster(data);
-        if is_drop_in && (is_first_start || data.join(KV_PENDING_FILE).exists()) {
+        let read = || {
             let file = KvConfigFile::read(&path).map_err(|why| {
-                format!("{why}. A new cluster needs Java's KV entries: repair the file, or move it away")
+                format!("{why}. A new cluster needs Java's KV entries: repair the file, or set {KEY}= to start without them")
             })?;
-            self.node.kv_import =
-                Some(Arc::new(KvImport { path, entries: file.config_table, is_first_start }));
-        } else if !data.join(KV_IMPORTED_FILE).exists() {
-            self.warnings.push(format!(
-                "Java's KV file is not loaded; run `raft-namesrv kv import {}` once, then move the file away",
-                shell_word(&path.to_string_lossy())
-            ));
-        }
+            Ok::<_, String>(KvImport { entries: file.config_table, is_first_start })
+        };
+        let import = (is_first_start || data.join(KV_PENDING_FILE).exists()).then(read).transpose()?;
+        self.node.java_kv_file = Some(Arc::new(JavaKvFile { path, import }));
         Ok(())
     }
 }

@@ -70,10 +70,17 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for Pairs<V> {
     }
 }
 
+/// The file of the Java nameserver that this node replaces.
+#[derive(Debug)]
+pub(crate) struct JavaKvFile {
+    pub(crate) path: PathBuf,
+    /// `None` once the node has been in a cluster.
+    pub(crate) import: Option<KvImport>,
+}
+
 /// The entries that a node adds to the cluster if it is one of its founders.
 #[derive(Debug)]
 pub(crate) struct KvImport {
-    pub(crate) path: PathBuf,
     pub(crate) entries: Namespaces,
     /// If not, the node was stopped before it had added them all.
     pub(crate) is_first_start: bool,

@@ -1,6 +1,6 @@
 //! A node's parsed and validated settings.
 
-use super::kv_file::KvImport;
+use super::kv_file::JavaKvFile;
 use super::upstream::Source;
 use crate::liveness::LivenessOptions;
 use crate::namesrv::handlers::NodeSettings;
@@ -47,7 +47,7 @@ pub struct NodeConfig {
     /// The first commands of a new cluster: the replicated settings from the settings file.
     pub bootstrap: Vec<Command>,
     /// The entries of Java's KV file, for a new cluster.
-    pub(crate) kv_import: Option<Arc<KvImport>>,
+    pub(crate) java_kv_file: Option<Arc<JavaKvFile>>,
     /// How the cluster settings that this node was given differ from those of its last start.
     pub(crate) given_settings: Option<super::given_settings::News>,
     /// Settings of this node that code 319 reports and code 318 does not change.
@@ -95,7 +95,7 @@ impl NodeConfig {
             known_version: ClusterVersion::KNOWN,
             recent_log_bytes: LogOptions::default().cache_bytes,
             bootstrap: Vec::new(),
-            kv_import: None,
+            java_kv_file: None,
             given_settings: None,
             settings: NodeSettings::default(),
             shown_settings: BTreeMap::new(),

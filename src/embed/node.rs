@@ -141,8 +141,9 @@ impl Node {
     pub async fn route(&self, topic: &str) -> Result<Option<Route>, Error> {
         let lookup = RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC, 0);
         let lookup = lookup.with("topic", topic).with("acceptStandardJsonOnly", "true");
-        let reply =
-            self.access.call(async |running| running.service.execute_locally(lookup, running.address).await);
+        let reply = self
+            .access
+            .call(async |running| running.service.execute_locally(lookup, running.address, None).await);
         let reply = reply.await.map_err(|stopped| Error::Unavailable(stopped.to_string()))?;
         match reply.code {
             result::SUCCESS => Route::parse(&reply.body).map(Some),

@@ -12,6 +12,7 @@ mod tcp_brokers;
 pub(crate) use launch::Launch;
 
 use crate::config::given_settings::{News, Record};
+use crate::config::kv_file::JavaKvFile;
 use crate::config::{DIRECTORY_ID_KEY, NodeConfig};
 use crate::http_port;
 use crate::namesrv::service::Preparation;
@@ -22,8 +23,8 @@ use crate::security::credentials::{Credentials, TlsMode};
 use assembly::{Assembled, Machine, Parts, assemble};
 use background::BackgroundTasks;
 use consensus_runtime::{ConsensusRuntime, adopt};
-use futures_util::future::BoxFuture;
-use jobs::{acl_modes, given_settings, host_limits, kv_import};
+use futures_util::future::{BoxFuture, OptionFuture, join};
+use jobs::{acl_modes, given_settings, host_limits, kv_differences, kv_import};
 use raft::{PeerNetwork, TcpPeers};
 use std::future::Future;
 use std::net::SocketAddr;
@@ -137,8 +138,9 @@ async fn start(host: Host, mut config: NodeConfig, mut listeners: Listeners) -> 
     )
     .await?;
     config.settings.show(DIRECTORY_ID_KEY, &format!("{:032x}", directory.id));
-    let kv_import = config.kv_import.take();
-    if kv_import.is_some() {
+    let kv_file = config.java_kv_file.take();
+    let may_import = kv_file.as_ref().is_some_and(|file| file.import.is_some());
+    if may_import {
         kv_import::begin(&config.data).await?;
     }
     let (earlier, edited) = match config.given_settings.take() {
@@ -149,7 +151,7 @@ async fn start(host: Host, mut config: NodeConfig, mut listeners: Listeners) -> 
         }
         None => Default::default(),
     };
-    if kv_import.is_some() || !edited.is_empty() {
+    if may_import || !edited.is_empty() {
         config.service.preparations.insert(Preparation::FirstWrites);
     }
     if let Some(inherited) = &mut config.server.access.inherited {
@@ -183,12 +185,20 @@ async fn start(host: Host, mut config: NodeConfig, mut listeners: Listeners) -> 
     tasks.spawn("host limits", host_limits::watch(running.clone(), config.data.clone()));
     let (node, data, bootstrap) = (running.clone(), config.data.clone(), config.bootstrap.clone());
     tasks.spawn_finite("first writes", async move {
-        if let Some(import) = kv_import {
-            kv_import::run(&node, &import, &data).await;
+        let mut founding = None;
+        if let Some(JavaKvFile { path, import: Some(import) }) = kv_file.as_deref()
+            && kv_import::run(&node, path, import, &data).await
+        {
+            founding = Some(kv_differences::Founding::new(&node, import.entries.clone()));
         }
-        given_settings::apply(&node, &data, earlier, edited).await;
-        node.service.end_preparation(Preparation::FirstWrites);
-        given_settings::warn_about_others(&node, &bootstrap).await;
+        let kv_path = kv_file.map(|file| file.path.clone());
+        let settings = async {
+            given_settings::apply(&node, &data, earlier, edited).await;
+            node.service.end_preparation(Preparation::FirstWrites);
+            given_settings::warn_about_others(&node, &bootstrap).await;
+        };
+        let kv = kv_path.as_deref().map(|path| kv_differences::watch(&node, path, &data, founding));
+        join(settings, OptionFuture::from(kv)).await;
     });
     tasks.spawn("ACL modes", acl_modes::watch(running.clone(), config.data.clone()));
     tasks.spawn("disk space", watches.space);

@@ -118,6 +118,8 @@ pub enum AlertKey {
     AclModes,
     /// The clusters from before and after a recovery or a restore both have a running node.
     FormerCluster,
+    /// Java's KV file has entries that may be newer than the cluster's.
+    JavaKvFile,
 }
 
 const CREDENTIALS: &str = "credentials";
@@ -205,6 +207,7 @@ kinds! {
     HiddenTopics => "hidden topics", Cluster;
     AclModes => "acl modes", Cluster;
     FormerCluster => "former cluster", Cluster;
+    JavaKvFile => "java kv file", Cluster;
 }
 
 impl AlertKey {
@@ -264,7 +267,7 @@ mod tests {
              copy,unclean election,failover suspended,refused brokers,credentials peer \
              secret,node 7,version of node 7,refused by node 7,directory of node 7,start of node 7,state of \
              7,commits stalled,link to node 7,connection limit,open files,thread limit,disk inodes,clock,\
-             leader changes,hidden topics,acl modes,former cluster"
+             leader changes,hidden topics,acl modes,former cluster,java kv file"
         );
         assert_eq!(encoded.iter().map(|key| AlertKey::decode(key)).collect::<Vec<_>>(), keys);
         assert_eq!(AlertKey::decode("moon phase 3"), AlertKey::Unknown("moon phase 3".into()));

@@ -391,13 +391,19 @@ impl Service {
     }
 
     /// Serves an in-process request under the same rules as one from a connection, apart from access control.
-    pub(crate) async fn execute_locally(&self, command: RemotingCommand, address: SocketAddr) -> Reply {
+    /// The history names `user` as its sender.
+    pub(crate) async fn execute_locally(
+        &self,
+        command: RemotingCommand,
+        address: SocketAddr,
+        user: Option<&Name>,
+    ) -> Reply {
         // Liveness never sees this session id, because only broker requests reach it.
         let session = &Arc::new(Session::new(SessionId(u64::MAX), address, self.revision()));
         session.exempt_from_views();
         let source = Source {
             session,
-            user: None,
+            user,
             enforces_users: false,
             frame_revision: None,
             is_oneway: false,

@@ -16,7 +16,8 @@ use storage::snapshots::SledSnapshots;
 pub(crate) const ADOPTED_FILE: &str = "adopted";
 /// An empty file that exists from before a cluster is created until it has the entries of Java's KV file.
 pub(crate) const KV_PENDING_FILE: &str = "java-kv-pending";
-/// The name of that file afterward.
+/// The name of that file afterward. It then has the SHA-256 of the last entries of Java's file that agreed with the
+/// tables, or a word if none did. An empty file stands for what Java's file had at the time of its modification.
 pub(crate) const KV_IMPORTED_FILE: &str = "java-kv-imported";
 /// The cluster settings that the node was last given; see [`crate::config::given_settings`].
 pub(crate) const GIVEN_SETTINGS_FILE: &str = "given-settings";

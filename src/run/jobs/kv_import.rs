@@ -5,15 +5,22 @@ use crate::node::data_directory::{KV_IMPORTED_FILE, KV_PENDING_FILE, replace_fil
 use crate::node::{RunError, RunningNode};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request, result};
-use crate::util::text::shell_word;
 use futures_util::{StreamExt, stream};
 use raft::util::on_thread;
 use std::fs;
 use std::path::Path;
+use storage::command::{Name, Origin};
 
 /// A change of the leader can fail an attempt.
 const ATTEMPTS: usize = 3;
 const PUTS_IN_FLIGHT_MAX: usize = 256;
+/// The user under which the history lists imported entries.
+const USER: &str = "java-kv-file";
+
+/// Returns whether a change is part of a founder's import.
+pub(super) fn is_import(origin: &Origin) -> bool {
+    origin.peer.split_once('@').is_some_and(|(user, _)| user == USER)
+}
 
 /// Records that the import is due. This must precede the bootstrap, so that a crash after it cannot lose the entries.
 pub(in crate::run) async fn begin(data: &Path) -> Result<(), RunError> {
@@ -21,31 +28,24 @@ pub(in crate::run) async fn begin(data: &Path) -> Result<(), RunError> {
     written.map_err(|error| RunError::Failed(format!("cannot write in {}: {error}", data.display())))
 }
 
-pub(in crate::run) async fn run(running: &RunningNode, import: &KvImport, data: &Path) {
-    let path = import.path.display();
+/// Returns whether this node is a founder. One that has joined a cluster adds nothing.
+pub(in crate::run) async fn run(running: &RunningNode, path: &Path, import: &KvImport, data: &Path) -> bool {
     running.catch_up().await;
-    let outcome = if running.node.is_founder().await {
-        add_entries(running, import).await
-    } else {
-        Err("this node has joined a cluster that exists".to_owned())
-    };
+    let is_founder = running.node.is_founder().await;
     let (pending, imported) = (data.join(KV_PENDING_FILE), data.join(KV_IMPORTED_FILE));
-    let recorded = match outcome {
-        Ok(count) => {
-            tracing::info!("imported {count} entries of Java's KV file {path}, which is not read again");
-            on_thread(move || fs::rename(pending, imported)).await
+    let recorded = if is_founder {
+        match add_entries(running, import).await {
+            Ok(count) => tracing::info!("imported {count} entries of Java's KV file {}", path.display()),
+            Err(why) => tracing::warn!("Java's KV file {} was not imported in full: {why}", path.display()),
         }
-        Err(why) => {
-            tracing::warn!(
-                "Java's KV file is not loaded: {why}. If entries are missing, run `raft-namesrv kv import {}`",
-                shell_word(&path.to_string())
-            );
-            on_thread(move || fs::remove_file(pending)).await
-        }
+        on_thread(move || fs::rename(pending, imported)).await
+    } else {
+        on_thread(move || fs::remove_file(pending)).await
     };
     if let Ok(Err(error)) = recorded {
         tracing::warn!(%error, "cannot remove {KV_PENDING_FILE} from the data directory; remove it");
     }
+    is_founder
 }
 
 /// Returns the number of entries that the cluster lacked.
@@ -67,8 +67,10 @@ async fn add_entries(running: &RunningNode, import: &KvImport) -> Result<usize, 
             .collect::<Vec<_>>()
     };
     let (count, mut failure) = (lacking().len(), String::new());
+    let user = Name::from(USER);
     for _ in 0..ATTEMPTS {
-        let puts = stream::iter(lacking()).map(|put| running.service.execute_locally(put, running.address));
+        let puts = stream::iter(lacking())
+            .map(|put| running.service.execute_locally(put, running.address, Some(&user)));
         let replies: Vec<_> = puts.buffer_unordered(PUTS_IN_FLIGHT_MAX).collect().await;
         let Some(refusal) = replies.into_iter().find(|reply| reply.code != result::SUCCESS) else {
             return Ok(count);

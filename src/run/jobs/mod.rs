@@ -6,6 +6,7 @@ pub(super) mod broker_probes;
 pub(super) mod closed_ports;
 pub(super) mod given_settings;
 pub(super) mod host_limits;
+pub(super) mod kv_differences;
 pub(super) mod kv_import;
 pub(super) mod left_behind;
 pub(super) mod pod;

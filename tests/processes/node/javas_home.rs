@@ -2,7 +2,7 @@
 
 use super::drop_in::mqnamesrv;
 use crate::client::{Client, request};
-use crate::process::{Node, free_address, program, stdout_of, until};
+use crate::process::{Node, free_address, program, status, stdout_of, until};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
@@ -33,6 +33,16 @@ fn start(command: Command) -> Node {
 fn value(node: &Node, namespace: &str, key: &str) -> Option<String> {
     let read = request(101, &[("namespace", namespace), ("key", key)]);
     Client::connect(node.address).unwrap().call(&read).unwrap().field("value").map(str::to_owned)
+}
+
+fn until_alerted(node: &Node, text: &str) {
+    until(text, || status(node)["alert"].to_string().contains(text));
+}
+
+/// Waits until the node has found that its file agrees with the tables, or is no newer than they are.
+fn until_settled(node: &Node, record: &Path) {
+    until("the file is settled", || fs::read_to_string(record).is_ok_and(|digest| digest.len() == 64));
+    assert!(!status(node)["alert"].to_string().contains("KV file"));
 }
 
 #[test]
@@ -83,6 +93,10 @@ fn each_founder_adds_its_entries_and_a_node_that_joins_or_has_data_adds_none() {
         founders.iter().all(|node| value(node, "n", "a").and(value(node, "n", "b")).is_some())
     });
 
+    // Each file lacks the other's entry, which its Java nameserver may have deleted.
+    until_alerted(&founders[0], "The entries: n/b");
+    until_alerted(&founders[1], "The entries: n/a");
+
     let joiner = member(2, json!({"n": {"c": "3"}}));
     crate::operator::until_exits(0, &format!("members add 3={} --http {}", peers[2], founders[0].http()));
     joiner.boot_line();
@@ -90,7 +104,8 @@ fn each_founder_adds_its_entries_and_a_node_that_joins_or_has_data_adds_none() {
     assert_eq!(joiner.terminate(), 0);
     let restarted = member(2, json!({"n": {"c": "3"}}));
     restarted.boot_line();
-    assert!(restarted.startup_log.concat().contains("kv import") && value(&restarted, "n", "c").is_none());
+    let log = [restarted.startup_log.clone(), restarted.logged_until("The entries: n/c")].concat().concat();
+    assert!(!log.contains("kv import") && value(&restarted, "n", "c").is_none(), "{log}");
 }
 
 #[test]
@@ -154,4 +169,83 @@ fn another_port_gets_no_empty_directory_beside_a_stopped_node() {
     assert_eq!(value(&start(moved), "n", "k").as_deref(), Some("v"));
     fs::create_dir(directory(&later)).unwrap();
     assert_eq!(value(&start(on_port(&later)), "n", "k"), None);
+}
+
+#[test]
+fn serve_imports_the_file_and_reports_only_later_changes_that_the_cluster_lacks() {
+    let dir = tempfile::tempdir().unwrap();
+    let (file, data) = (dir.path().join("kv.json"), dir.path().join("data"));
+    let record = data.join("java-kv-imported");
+    let save = |entries: Value| fs::write(&file, json!({"configTable": {"n": entries}}).to_string()).unwrap();
+    save(json!({"a": "java", "b": "java"}));
+    let node = Node::start(&data, &[&format!("-DkvConfigPath={}", file.display())]);
+    assert_eq!(value(&node, "n", "a").as_deref(), Some("java"));
+    stdout_of(&["kv", "put", "n", "a", "newer", "-n", &node.at()]);
+    until_settled(&node, &record);
+
+    // Release 0.2.0 left this file empty.
+    let stopped = node.stop();
+    fs::write(&record, "").unwrap();
+    let node = stopped.start();
+    until_settled(&node, &record);
+
+    // Java has run meanwhile.
+    let stopped = node.stop();
+    save(json!({"a": "newer", "b": "second trial"}));
+    let node = stopped.start();
+    until_alerted(&node, "The entries: n/b");
+    let node = node.stop().start();
+    until_alerted(&node, "The entries: n/b");
+    assert_eq!(value(&node, "n", "b").as_deref(), Some("java"));
+    crate::operator::until_prints(0, &format!("status --nodes-only -n {}", node.at()), "java-kv-file: ");
+    stdout_of(&["kv", "put", "n", "b", "second trial", "-n", &node.at()]);
+    until("the entries agree", || fs::read_to_string(&record).unwrap().len() == 64);
+
+    // Java runs beside the node.
+    save(json!({"a": "newer", "b": "second trial", "c": "late"}));
+    until_alerted(&node, "The entries: n/c");
+    fs::remove_file(&file).unwrap();
+    crate::operator::healthy(&node);
+}
+
+#[test]
+fn founders_with_equal_or_missing_files_raise_no_alert() {
+    let homes = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let peers = [(); 3].map(|()| free_address());
+    let files = [r#"{"n":{"a":"1","b":"2"}}"#, r#"{"n": {"b": "2", "a": "1"}, "emptied": {}}"#];
+    let founders = [0, 1, 2].map(|at| {
+        let mut command = in_home(homes[at].path(), None);
+        if let Some(entries) = files.get(at) {
+            let file = homes[at].path().join("namesrv/kvConfig.json");
+            fs::write(file, format!(r#"{{"configTable":{entries}}}"#)).unwrap();
+        }
+        command.args(["--node-id", &(at + 1).to_string(), "--peer-listen", &peers[at]]);
+        command.args(["--members", &format!("1={},2={},3={}", peers[0], peers[1], peers[2])]);
+        Node::spawn(command)
+    });
+    for (node, home) in founders.iter().zip(&homes).take(2) {
+        until_settled(node, &home.path().join("namesrv/raft-0/java-kv-imported"));
+    }
+}
+
+#[test]
+fn node_with_data_advises_an_import_only_if_that_replaces_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let (file, data) = (dir.path().join("kv.json"), dir.path().join("data"));
+    let flag = format!("-DkvConfigPath={}", file.display());
+    let stopped = Node::start(&data, &[&flag]).stop();
+    fs::write(&file, json!({"configTable": {"n": {"k": "old"}}}).to_string()).unwrap();
+    let warning = |node: &Node| {
+        let mut log = node.startup_log.concat();
+        until("the node warns", || {
+            log += &node.logged().concat();
+            log.contains("Java's KV file")
+        });
+        log
+    };
+    let node = stopped.start();
+    assert!(warning(&node).contains(&format!("`raft-namesrv kv import {}`", file.display())));
+    stdout_of(&["kv", "put", "n", "k", "new", "-n", &node.at()]);
+    let log = warning(&node.stop().start());
+    assert!(log.contains("The entries: n/k") && !log.contains("kv import"), "{log}");
 }

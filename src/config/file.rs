@@ -1,13 +1,12 @@
 //! The properties file. It uses Java's keys where they exist, and our own otherwise.
 
-use super::value::{parse_path, parse_replicated};
+use super::value::parse_replicated;
 use crate::limits::SETTINGS_FILE_BYTES_MAX;
 use crate::remoting::protocol::properties::{self, Syntax};
 use crate::util::text::{self, Line};
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-const JAVA_TLS_FILE: &str = "/etc/rocketmq/tls.properties";
 /// Java's syntax, plus what a CJK input method or a paste makes of it.
 const SYNTAX: Syntax =
     Syntax { is_space: text::is_blank, separators: &['=', ':', '＝', '：'], comments: &['#', '＃', '!'] };
@@ -15,7 +14,7 @@ const SYNTAX: Syntax =
 /// A parsed properties file. Node settings are removed as they are consumed, which leaves all other keys.
 #[derive(Debug, Default)]
 pub(crate) struct PropertiesFile {
-    properties: BTreeMap<String, Property>,
+    pub(super) properties: BTreeMap<String, Property>,
     /// Warnings about ambiguous lines.
     pub(super) warnings: Vec<String>,
 }
@@ -75,33 +74,6 @@ impl PropertiesFile {
                 .push(format!("{source}: {key} overrides its value at {earlier}; remove one of them"));
         }
         self.properties.insert(key, property);
-    }
-
-    /// Loads the file named by `tls.config.file`. As in Java, its `tls.*` keys override all other sources.
-    ///
-    /// # Errors
-    /// See [`PropertiesFile::read`].
-    pub(crate) fn take_tls_file(&mut self) -> Result<(), String> {
-        let named = self.properties.get("tls.config.file").map(|property| text::trim(&property.text));
-        let named = named.filter(|path| !path.is_empty()).map(PathBuf::from);
-        let Some(path) = named.or_else(|| Some(PathBuf::from(JAVA_TLS_FILE)).filter(|path| path.exists()))
-        else {
-            return Ok(());
-        };
-        // The setting itself brings the warning, if there is one.
-        let Self { properties, warnings } = Self::read(&parse_path("tls.config.file", &path)?.0)?;
-        self.warnings.extend(warnings);
-        for (key, property) in properties {
-            if key.starts_with("tls.") {
-                self.properties.insert(key, property);
-            } else {
-                self.warnings.push(format!(
-                    "{}: this line is ignored; only tls.* keys are read from this file",
-                    property.source
-                ));
-            }
-        }
-        Ok(())
     }
 
     /// Sets a key from another source: an environment variable or a flag.

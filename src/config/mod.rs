@@ -21,6 +21,7 @@ mod pod;
 mod security;
 mod setting;
 mod table;
+mod tls_file;
 pub(crate) mod upstream;
 mod value;
 

@@ -57,7 +57,7 @@ pub(super) const SECURITY: &[Setting] = &[
         "tls.config.file",
         |c| Slot::File(&mut c.tls_file),
         "a properties file",
-        "its tls.* keys override all other sources; empty: /etc/rocketmq/tls.properties if it exists",
+        "its tls.* keys override all other sources, except to demand less; empty: /etc/rocketmq/tls.properties if it exists",
     ),
     Setting::text(
         Group::Tls,

@@ -21,10 +21,12 @@ fn tls_mode_selects_the_connections_and_needs_no_files() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let java = files.write("tls.properties", "tls.server.mode=enforcing\n");
+    let lax = files.write("lax.properties", "tls.server.mode=permissive\n");
     for (flags, served) in [
         ("", [true, true]),
         ("-Dtls.server.mode=disabled", [true, false]),
         (&format!("-Dtls.server.mode=disabled -Dtls.config.file={java}"), [false, true]),
+        (&format!("-Dtls.server.mode=enforcing -Dtls.config.file={lax}"), [false, true]),
     ] {
         let node = files.node(flags);
         assert_eq!(["", ANY_TLS].map(|flags| lists_topics(&node, flags)), served, "{flags}");

@@ -23,7 +23,8 @@ fn run_quick_start(home: &Path, redirections: &str) {
     let program = mqnamesrv(home).get_program().to_owned();
     let line = format!("umask 022; exec \"$0\" --listen 127.0.0.1:0 {redirections}");
     let mut shell = command_for("sh");
-    let node = shell.current_dir(home).env("HOME", home).args(["-c", &line]).arg(program).spawn().unwrap();
+    shell.current_dir(home).env("HOME", home).env("RAFT_NAMESRV_DATA", home.join("data"));
+    let node = shell.args(["-c", &line]).arg(program).spawn().unwrap();
     let mut node = Killed(node);
     until_booted(&home.join(JAVAS_FILE));
     crate::process::send_sigterm(&node.0);

@@ -3,6 +3,9 @@
 
 use crate::namesrv::handlers::JAVA_PATHS;
 
+/// The one exception: it names the KV file that a new cluster imports.
+pub(super) const KV_FILE_KEY: &str = "kvConfigPath";
+
 /// Java's client-side and controller keys, sorted.
 pub(super) const UNUSED_KEYS: [&str; 50] = [
     "channelNotActiveInterval",

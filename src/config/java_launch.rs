@@ -2,6 +2,7 @@
 //! its home directory.
 
 use super::LOG_FILE_KEY;
+use super::java_keys::KV_FILE_KEY;
 use super::kv_file::{JavaKvFile, KvConfigFile, KvImport};
 use super::{Config, PropertiesFile, environment};
 use crate::node::data_directory::{self, KV_PENDING_FILE, holds_a_node, is_in_use};
@@ -164,10 +165,9 @@ impl Config {
     /// # Errors
     /// The file is needed, and cannot be read.
     pub(crate) fn take_java_kv_file(&mut self, is_drop_in: bool) -> Result<(), String> {
-        const KEY: &str = "kvConfigPath";
-        let found = match self.unused_java_keys.iter().find(|(key, _)| key == KEY) {
+        let found = match self.unused_java_keys.iter().find(|(key, _)| key == KV_FILE_KEY) {
             // Java does not expand it, so it may be a path that Java could use and we refuse.
-            Some((_, path)) => paths::expand(KEY, path.as_ref()).ok().map(|(path, _)| path),
+            Some((_, path)) => paths::expand(KV_FILE_KEY, path.as_ref()).ok().map(|(path, _)| path),
             None if is_drop_in || !self.adopt_from.is_empty() => {
                 Homes::find().in_javas(KV_FILE).find(|path| path.is_file())
             }
@@ -178,7 +178,7 @@ impl Config {
         let is_first_start = !data_directory::has_cluster(data);
         let read = || {
             let file = KvConfigFile::read(&path).map_err(|why| {
-                format!("{why}. A new cluster needs Java's KV entries: repair the file, or set {KEY}= to start without them")
+                format!("{why}. A new cluster needs Java's KV entries: repair the file, or set {KV_FILE_KEY}= to start without them")
             })?;
             Ok::<_, String>(KvImport { entries: file.config_table, is_first_start })
         };

@@ -307,7 +307,7 @@ impl Config {
                     let is_secret = java_keys::SECRET_KEYS.contains(&key.as_str()) && !text.is_empty();
                     self.unused_java_keys
                         .push((key.clone(), if is_secret { setting::HIDDEN.to_owned() } else { text }));
-                    without_effect.push(key);
+                    without_effect.extend(Some(key).filter(|key| key != java_keys::KV_FILE_KEY));
                 }
                 SettingKind::Unknown => {
                     check_unknown(&key).map_err(|why| format!("{source}: {why}"))?;

@@ -87,7 +87,7 @@ fn java_path_client_and_controller_keys_are_accepted_but_ignored() {
     let text = "kvConfigPath=/d/kv.json\nclientWorkerThreads=4\nuseTLS=false\ncontrollerDLegerGroup=g\n";
     let config = config(Flags::default(), text).unwrap();
     assert!(config.replicated.is_empty(), "{:?}", config.replicated);
-    let keys = "clientWorkerThreads, controllerDLegerGroup, kvConfigPath, useTLS";
+    let keys = "clientWorkerThreads, controllerDLegerGroup, useTLS";
     assert_eq!(config.warnings, [format!("these settings have no effect: {keys}")]);
     let shown: Vec<String> =
         config.unused_java_keys.iter().map(|(key, text)| format!("{key}={text}\n")).collect();

@@ -4,6 +4,7 @@
 use super::candidacy::Target;
 use super::election::{self, Update};
 use super::observed::Observed;
+use super::replacement::Memory;
 use super::winner::Occasion;
 use super::{set, step_down};
 use crate::controller::request::SyncStateSet;
@@ -90,6 +91,7 @@ impl Progress {
     pub(in crate::controller) fn advance(
         &mut self,
         seen: &Observed<'_>,
+        memory: Option<Memory>,
         now: Duration,
         unix_ms: u64,
     ) -> Option<Update> {
@@ -115,7 +117,7 @@ impl Progress {
         match group.master {
             Some(_) => Some(abort(group, group.sync_state_set.clone(), why)),
             // The state stays until somebody can have the role.
-            None => election::hold(seen, Occasion::Aborted).ok(),
+            None => election::hold(seen, Occasion::Aborted(memory)).ok(),
         }
     }
 

@@ -1,5 +1,6 @@
 //! Whether a master may be replaced. The losers of an election truncate their logs, so it needs evidence.
 
+use super::fence;
 use super::observed::{Observed, Presence};
 use crate::liveness::{Link, Sighting};
 use std::time::Duration;
@@ -8,7 +9,7 @@ use storage::controller::ElectionReason;
 /// During a mass silence, a master gets this many times its timeout.
 const MASS_SILENCE_TIMEOUTS: u32 = 3;
 /// After a close, a running broker is back with its next heartbeat, which is due within a second.
-const RETURNS_WITHIN: Duration = Duration::from_millis(1_250);
+pub(super) const RETURNS_WITHIN: Duration = Duration::from_millis(1_250);
 /// A heartbeat that arrives this long after the master's close was not already under way.
 const IN_FLIGHT_MAX: Duration = Duration::from_millis(200);
 /// After an outage of the network, a broker's attempt to connect can hang for this long.
@@ -42,12 +43,13 @@ pub(in crate::controller) enum ReplacementObjection {
     LeftToLeader,
 }
 
-/// Returns the reason to elect another master. Only the leader's watchdog has a `memory`.
+/// Returns the reason to elect another master. One that has stepped down is protected alike, since it has messages that
+/// the others lack. Only the leader's watchdog has a `memory`.
 pub(in crate::controller) fn may_replace(
     seen: &Observed<'_>,
     memory: Option<Memory>,
 ) -> Result<ElectionReason, ReplacementObjection> {
-    match seen.group.master.zip(seen.master_presence()) {
+    match fence::old_master(&seen.group).map(|master| (master, seen.presence_as_master(master))) {
         None => Ok(ElectionReason::NoMaster),
         Some((_, Presence::Alive)) => Err(ReplacementObjection::Alive),
         Some((master, Presence::Disconnected)) => {
@@ -71,12 +73,16 @@ fn check_disconnect(
             return Err(ReplacementObjection::MayHaveBeenHeard);
         }
     }
-    let closed = seen.sightings_of(master).filter(|sighting| sighting.link == Link::ClosedByPeer);
-    let closed_for = closed.map(|sighting| sighting.steady).min();
-    let closed_for = closed_for.unwrap_or_default();
+    let closed_for = closed_for(seen, master);
     check_witness(seen, master, closed_for, |witness| {
         closed_for >= RETURNS_WITHIN && witness.age + IN_FLIGHT_MAX <= closed_for
     })
+}
+
+/// Returns the time since a disconnected replica has closed its last connection.
+pub(super) fn closed_for(seen: &Observed<'_>, id: i64) -> Duration {
+    let closed = seen.sightings_of(id).filter(|sighting| sighting.link == Link::ClosedByPeer);
+    closed.map(|sighting| sighting.steady).min().unwrap_or_default()
 }
 
 pub(super) fn check_silence(

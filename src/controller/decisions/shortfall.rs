@@ -7,7 +7,7 @@
 
 use super::observed::{LossPolicy, Observed};
 use super::restarts::last_epoch;
-use super::set;
+use super::{set, step_down};
 use crate::liveness::{Link, Sighting};
 use std::time::Duration;
 use storage::controller::ControlledGroup;
@@ -45,6 +45,14 @@ pub(super) fn is_unclean(seen: &Observed<'_>, id: i64) -> bool {
     if group.master.is_some() {
         return of(seen, id)
             .is_some_and(|it| it >= Shortfall::Likely || seen.loss_policy == LossPolicy::Elect);
+    }
+    // As a slave, it reports as confirmed only what had been copied. But its log holds all that it has acknowledged.
+    if let Some(leaver) = step_down::leaver(group) {
+        let longest = |id: i64| {
+            let epoch = seen.newest(id)?.heartbeat.epoch;
+            seen.sightings_of(id).filter(|s| s.heartbeat.epoch == epoch).map(|s| s.heartbeat.max_offset).max()
+        };
+        return longest(id) < longest(leaver);
     }
     // The last master may be back, so the order of the heartbeats proves nothing.
     let last = group.former_master.filter(|last| *last != id && seen.has_current_offset(id));

@@ -2,7 +2,8 @@
 //! epoch without a master, and the old one is told to follow a replica that does not exist. It then refuses sends, and
 //! goes on serving its log to the winner. Only an election ends that state, also if the switchover is aborted.
 
-use super::observed::{Observed, Presence};
+use super::observed::{Observed, Presence, registered_epoch};
+use super::replacement::{RETURNS_WITHIN, closed_for};
 use storage::cluster_version::Feature;
 use storage::command::MASTER_ID;
 use storage::controller::ControlledGroup;
@@ -19,18 +20,25 @@ pub(in crate::controller) fn is_possible(seen: &Observed<'_>) -> bool {
         && seen.group.master.and_then(|id| seen.registration(id)).is_some_and(|live| live.id == MASTER_ID)
 }
 
+/// Returns whether the master has registered at the end of its change of role, when its offset covers all messages. A
+/// periodic registration during that change already has a slave's id, but still has the earlier epoch.
 pub(super) fn has_stepped_down(seen: &Observed<'_>) -> bool {
-    leaver(&seen.group).and_then(|id| seen.registration(id)).is_some_and(|live| live.id != MASTER_ID)
+    let earlier = 1..seen.group.master_epoch;
+    let registration = leaver(&seen.group).and_then(|id| seen.registration(id));
+    registration.is_some_and(|live| live.id != MASTER_ID && !earlier.contains(&registered_epoch(live)))
 }
 
 /// Returns whether a replica that the switchover needs has died or restarted.
 pub(in crate::controller) fn is_disrupted(seen: &Observed<'_>) -> bool {
-    let is_gone = |id: i64| match seen.presence(id) {
-        Presence::Alive => seen.has_restarted(id),
-        Presence::Disconnected => true,
-        Presence::Silent => seen.has_waited_for(id),
-    };
     leaver(&seen.group)
         .zip(seen.group.notes.fence)
-        .is_some_and(|(leaver, fence)| is_gone(leaver) || is_gone(fence.winner))
+        .is_some_and(|(leaver, fence)| is_gone(seen, leaver) || is_gone(seen, fence.winner))
+}
+
+fn is_gone(seen: &Observed<'_>, id: i64) -> bool {
+    match seen.presence(id) {
+        Presence::Alive => seen.has_restarted(id),
+        Presence::Disconnected => closed_for(seen, id) >= RETURNS_WITHIN,
+        Presence::Silent => seen.has_waited_for(id),
+    }
 }

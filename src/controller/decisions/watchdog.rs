@@ -92,14 +92,21 @@ impl Watchdog {
         let mut updates = Vec::new();
         for seen in suspects {
             let key = (seen.broker.clone(), seen.group.master_epoch);
-            let heard =
-                seen.group.master.and_then(|id| seen.idle(id)).map(|idle| pass.now.saturating_sub(idle));
+            let heard = fence::old_master(&seen.group)
+                .and_then(|id| seen.idle(id))
+                .map(|idle| pass.now.saturating_sub(idle));
             let heard = heard.max(heard_before.get(&key).copied()).unwrap_or(pass.now);
             self.heard_at.insert(key, heard);
+            let since = |time: Duration| pass.now.saturating_sub(time);
+            let memory = Memory {
+                unheard_for: since(heard),
+                leading_for: since(self.leading_since),
+                since_mass_silence: self.mass_silence_at.map(since),
+            };
             let update = if seen.is_outdated() {
                 recovery::adopt_master(seen, pass.unix_ms)
             } else {
-                recovery::confirm_import(seen).or_else(|| self.check_master(seen, heard, pass))
+                recovery::confirm_import(seen).or_else(|| self.check_master(seen, memory, pass))
             };
             let update = update.or_else(|| {
                 if seen.group.notes.fence.is_none() {
@@ -107,7 +114,7 @@ impl Watchdog {
                 }
                 let key = (seen.broker.clone(), seen.group.set_epoch);
                 let progress = fences_before.remove(&key).unwrap_or_default();
-                self.fences.entry(key).or_insert(progress).advance(seen, pass.now, pass.unix_ms)
+                self.fences.entry(key).or_insert(progress).advance(seen, Some(memory), pass.now, pass.unix_ms)
             });
             updates.extend(update.map(|update| (seen.broker.clone(), update)));
         }
@@ -115,14 +122,8 @@ impl Watchdog {
         updates
     }
 
-    fn check_master(&mut self, seen: &Observed<'_>, heard_at: Duration, pass: Pass) -> Option<Update> {
+    fn check_master(&mut self, seen: &Observed<'_>, memory: Memory, pass: Pass) -> Option<Update> {
         let master = seen.group.master?;
-        let since = |time: Duration| pass.now.saturating_sub(time);
-        let memory = Memory {
-            unheard_for: since(heard_at),
-            leading_for: since(self.leading_since),
-            since_mass_silence: self.mass_silence_at.map(since),
-        };
         let verdict = may_replace(seen, Some(memory));
         if !matches!(
             verdict,
@@ -134,7 +135,7 @@ impl Watchdog {
         }
         if matches!(verdict, Err(ReplacementObjection::Alive | ReplacementObjection::MayReturn)) {
             let closed_at = self.closed_at.get(&(seen.broker.clone(), seen.group.master_epoch));
-            return departure::replace(seen, memory, closed_at.copied().map(since));
+            return departure::replace(seen, memory, closed_at.map(|at| pass.now.saturating_sub(*at)));
         }
         if verdict == Err(ReplacementObjection::MassSilence) {
             self.held.push(seen.broker.clone());

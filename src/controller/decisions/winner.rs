@@ -3,7 +3,7 @@
 use super::candidacy::{Target, has_lost_messages, may_win, outlasts_set, ranked, veto};
 use super::objection::{Waiter, WinnerObjection};
 use super::observed::{LossPolicy, Observed};
-use super::replacement::{ReplacementObjection, may_replace};
+use super::replacement::{Memory, ReplacementObjection, may_replace};
 use super::{restarts, step_down};
 use storage::controller::{Candidate, ElectionReason, GroupPhase};
 use storage::deliberate_bug::Bug;
@@ -33,7 +33,7 @@ pub(in crate::controller) enum Occasion {
         reached: Option<i64>,
     },
     /// A switchover has failed after the master was told to step down. That gets its role back, unless it is gone.
-    Aborted,
+    Aborted(Option<Memory>),
 }
 
 /// Why an election changes nothing.
@@ -88,14 +88,20 @@ pub(in crate::controller) fn choose(seen: &Observed<'_>, occasion: Occasion) -> 
             )?;
             Ok((winner, ElectionReason::Designated))
         }
-        Occasion::Aborted => {
-            // It has all messages, so the group waits for one that is merely late with its heartbeat.
-            let is_intact = step_down::leaver(&seen.group)
-                .is_some_and(|id| seen.is_alive(id) && !seen.has_restarted(id) && !seen.is_excluded(id));
-            let winner = if is_intact || seen.is_paused() { returned_master(seen) } else { successor(seen) };
-            Ok((winner.ok_or(NoElection::NoCandidate)?.id, ElectionReason::NoMaster))
+        Occasion::Aborted(memory) => {
+            Ok((after_abort(seen, memory).ok_or(NoElection::NoCandidate)?.id, ElectionReason::NoMaster))
         }
     }
+}
+
+/// The master that has stepped down has all messages. So it wins even if it is excluded, and the group waits for it as for
+/// any master.
+fn after_abort(seen: &Observed<'_>, memory: Option<Memory>) -> Option<Candidate> {
+    let leaver = step_down::leaver(&seen.group)?;
+    if !seen.has_restarted(leaver) && may_replace(seen, memory).is_err() {
+        return seen.candidates().into_iter().find(|c| c.id == leaver);
+    }
+    if seen.is_paused() { returned_master(seen) } else { successor(seen) }
 }
 
 fn requested(seen: &Observed<'_>, requester: i64) -> Choice {

@@ -73,6 +73,8 @@ pub(in crate::controller) struct BrokerSettings {
     pub(super) sends_wait: Duration,
     /// By its `brokerRole`, which is the first thing that a master changes when it steps down.
     pub(super) is_slave: bool,
+    /// `transientStorePoolEnable`. Its offset then lacks the messages that it has acknowledged since its last commit.
+    pub(super) buffers_log: bool,
 }
 
 pub(in crate::controller) async fn settings(brokers: &dyn Brokers, address: &str) -> Option<BrokerSettings> {
@@ -82,13 +84,15 @@ pub(in crate::controller) async fn settings(brokers: &dyn Brokers, address: &str
         |key: &str| text.lines().find_map(|line| Some(line.strip_prefix(key)?.strip_prefix('=')?.trim()));
     let period = |key| Duration::from_millis(value(key).and_then(|text| text.parse().ok()).unwrap_or(0));
     let count = |key| value(key)?.parse::<usize>().ok();
-    let awaits_whole_set = value("allAckInSyncStateSet")?.eq_ignore_ascii_case("true");
+    let flag = |key| Some(value(key)?.eq_ignore_ascii_case("true"));
+    let awaits_whole_set = flag("allAckInSyncStateSet")?;
     // `enableAutoInSyncReplicas` has no effect in controller mode.
     let acknowledging = if awaits_whole_set { 1 } else { count("inSyncReplicas")? };
     Some(BrokerSettings {
         reaction: period("syncBrokerMetadataPeriod") + period("checkSyncStateSetPeriod"),
         sends_wait: period("slaveTimeout"),
         is_slave: value("brokerRole") == Some("SLAVE"),
+        buffers_log: flag("transientStorePoolEnable") == Some(true),
         awaits_whole_set,
         needed_in_sync: count("minInSyncReplicas")?.max(acknowledging),
     })

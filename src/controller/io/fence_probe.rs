@@ -85,7 +85,8 @@ async fn offsets_after_step_down(
     group: &ControlledGroup,
     [master, winner]: [&Name; 2],
 ) -> Option<(Target, i64)> {
-    settings(brokers, master).await.filter(|master| master.is_slave)?;
+    // Only its registration shows that a buffer is committed, so the leader ends such a switchover.
+    settings(brokers, master).await.filter(|master| master.is_slave && !master.buffers_log)?;
     // A send that it has just admitted is still stored, so its offset is read last.
     sleep(INTERVAL).await;
     let reached = max_offset(brokers, winner).await?;

@@ -277,9 +277,12 @@ impl Controller {
             }
             Some(change @ GroupChange::FenceAborted { .. }) => change.to_string(),
             Some(GroupChange::MasterElected(won)) if won.reason == ElectionReason::NoMaster => {
-                format!(
-                    "the switchover was aborted, because the winner did not catch up in time or a replica failed: {won}"
-                )
+                let why = if Some(won.id) == fence::old_master(started) {
+                    "the winner did not catch up in time or a replica failed"
+                } else {
+                    "the master failed, so acknowledged messages can be lost"
+                };
+                format!("the switchover was aborted, because {why}: {won}")
             }
             Some(change) => format!("the switchover was overtaken: {change}"),
             None => "this node has not seen the result of the switchover".to_owned(),

@@ -263,10 +263,10 @@ fn problem(seen: &Observed<'_>, unix_ms: u64) -> Option<(&'static str, String)> 
                 _ => (ELECTING, why.explain(seen.broker, id)),
             }
         }
-        (GroupPhase::Active, None) if is_any_member_alive => {
+        (GroupPhase::Active, None) if is_any_member_alive && group.notes.fence.is_none() => {
             (ELECTING, "an in-sync replica is back; its broker asks for an election within 5 s".to_owned())
         }
-        (GroupPhase::Active, Some(_)) if is_any_member_alive => {
+        (GroupPhase::Active, _) if is_any_member_alive => {
             let text = match may_replace(seen, None) {
                 Err(ReplacementObjection::NoWitness) => {
                     "the master is not heard, but the other replicas were interrupted too; it is replaced once one of \

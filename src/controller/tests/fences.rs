@@ -60,7 +60,7 @@ fn abort_tells_the_real_set_in_a_new_set_epoch() {
     let running = [heard(1, 0), heard(2, 0)];
     let at_new_leader = |group: &ControlledGroup, unix_ms| {
         Fleet::new(1, group)
-            .apply(&running, |seen| Progress::default().advance(seen, ms(NOW), unix_ms))
+            .apply(&running, |seen| Progress::default().advance(seen, None, ms(NOW), unix_ms))
             .map(|update| told(update.group))
     };
     assert_eq!(at_new_leader(&started(), 19_999), None);

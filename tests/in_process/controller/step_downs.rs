@@ -6,6 +6,7 @@ use super::{NAME, cluster, group, set, state, until_master};
 use crate::nodes::{self, Node};
 use raft_namesrv::test_kit;
 use std::time::Duration;
+use storage::directives::Directive;
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -95,13 +96,74 @@ async fn abort_gives_the_role_back_in_a_new_epoch() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn death_of_the_master_makes_it_a_failover() {
+async fn winner_of_a_master_with_a_buffer_waits_for_the_commit() {
+    const BUFFERED: &str = "allAckInSyncStateSet=false\nminInSyncReplicas=1\ninSyncReplicas=1\nbrokerRole=SLAVE\n\
+                            transientStorePoolEnable=true";
     let nodes = cluster(3).await;
-    let [mut master, _slave] = group(&nodes).await;
+    let [mut master, mut slave] = group(&nodes).await;
+    slave.use_default_settings().await;
     let command = begin(&nodes[1], &mut master).await;
-    master.kill().await;
-    assert!(command.await.unwrap().is_err());
-    assert_eq!(last_election(&nodes[0]), (2, true));
+    reach(&slave, 500).await;
+    master.update(|me| me.settings = BUFFERED).await;
+    // Its periodic registration, in the middle of its change of role.
+    master.done(&master.identity().register_route(false, 1)).await;
+    sleep(Duration::from_secs(3)).await;
+    reach(&master, 600).await;
+    master.done(&master.identity().register_route(false, 2)).await;
+    sleep(Duration::from_secs(3)).await;
+    assert_eq!(state(&nodes[0]).await.master, None);
+
+    reach(&slave, 600).await;
+    assert_eq!(slave.notice(3).await.master, Some(2));
+    slave.take_role().await;
+    assert_eq!((command.await.unwrap(), last_election(&nodes[0])), (Ok(()), (2, false)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn connections_that_close_and_return_elect_no_winner_that_is_behind() {
+    // The milliseconds for which the winner and the master are away. A proxy that restarts takes both.
+    for (winner_away, master_away) in [(0, 1_000), (1_000, 1_000), (1_400, 1_800), (4_000, 4_900)] {
+        let nodes = cluster(3).await;
+        let [mut master, slave] = group(&nodes).await;
+        let _command = begin(&nodes[1], &mut master).await;
+        refuse_sends(&master).await;
+        let away = async |replica: &Replica, ms| {
+            if ms > 0 {
+                replica.kill().await;
+                sleep(Duration::from_millis(ms)).await;
+                replica.resume().await;
+            }
+        };
+        tokio::join!(away(&slave, winner_away), away(&master, master_away));
+        sleep(Duration::from_secs(3)).await;
+        assert_ne!(state(&nodes[0]).await.master, Some(2), "{winner_away}, {master_away}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn excluded_master_gets_its_role_back() {
+    let nodes = cluster(1).await;
+    let [mut master, _slave] = group(&nodes).await;
+    let _command = begin(&nodes[0], &mut master).await;
+    test_kit::maintain(&nodes[0].running, &NAME.into(), Directive::Exclude(1), false).await.unwrap();
+    assert_eq!(master.notice(3).await.master, Some(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn death_of_the_master_makes_it_a_failover() {
+    // After an epoch without messages, a broker does not record the next one.
+    for (copied, epoch, is_unclean) in [(0, 1, true), (0, 0, true), (500, 1, false)] {
+        let nodes = cluster(3).await;
+        let [mut master, slave] = group(&nodes).await;
+        let command = begin(&nodes[1], &mut master).await;
+        master.update(|me| (me.confirm_offset, me.epoch) = (0, epoch)).await;
+        reach(&slave, copied).await;
+        master.kill().await;
+        let killed = Instant::now();
+        assert!(command.await.unwrap().unwrap_err().contains("messages can be lost"));
+        assert!(killed.elapsed() < Duration::from_secs(2), "{:?}", killed.elapsed());
+        assert_eq!(last_election(&nodes[0]), (2, is_unclean));
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -96,14 +96,17 @@ impl<'a> Observed<'a> {
             && self.sightings_of(id).all(|sighting| sighting.link != Link::Open)
     }
 
-    /// Returns the master's presence. Its silence means nothing until it has had time to reach the nodes.
     pub(crate) fn master_presence(&self) -> Option<Presence> {
-        let master = self.group.master?;
+        self.group.master.map(|master| self.presence_as_master(master))
+    }
+
+    /// A master's silence means nothing until it has had time to reach the nodes.
+    pub(crate) fn presence_as_master(&self, master: i64) -> Presence {
         let is_awaited = self.group.phase == GroupPhase::Imported || !self.has_waited_for(master);
-        Some(match self.presence(master) {
+        match self.presence(master) {
             Presence::Silent if is_awaited => Presence::Alive,
             presence => presence,
-        })
+        }
     }
 
     /// Returns whether some node has been in service long enough to have heard a replica like this one.

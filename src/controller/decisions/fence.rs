@@ -31,6 +31,12 @@ pub(in crate::controller) fn old_master(group: &ControlledGroup) -> Option<i64> 
     group.master.or(step_down::leaver(group))
 }
 
+/// Returns the winner of the switchover in progress. One whose master is gone no longer counts, since it may stay on
+/// record until an operator elects, as in a paused group.
+pub(in crate::controller) fn awaited_winner(seen: &Observed<'_>) -> Option<i64> {
+    seen.group.notes.fence.filter(|_| !step_down::is_abandoned(seen)).map(|fence| fence.winner)
+}
+
 /// Returns the time for a fence, given how long the master takes to learn of it and to show that.
 pub(in crate::controller) fn limit(reaction: Duration) -> Duration {
     reaction.saturating_add(HEARTBEATS_ALLOWANCE).clamp(LIMIT_MIN, LIMIT_MAX)
@@ -144,7 +150,7 @@ fn obstacle(seen: &Observed<'_>, winner: i64) -> Option<&'static str> {
     (!group.sync_state_set.contains(&winner)
         || group.phase != GroupPhase::Active
         || seen.is_outdated()
-        || step_down::is_disrupted(seen))
+        || step_down::is_disrupted(seen, winner))
     .then_some("the group changed")
 }
 

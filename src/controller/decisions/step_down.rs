@@ -28,11 +28,14 @@ pub(super) fn has_stepped_down(seen: &Observed<'_>) -> bool {
     registration.is_some_and(|live| live.id != MASTER_ID && !earlier.contains(&registered_epoch(live)))
 }
 
+/// Returns whether the master has died or restarted since it was told to step down.
+pub(super) fn is_abandoned(seen: &Observed<'_>) -> bool {
+    leaver(&seen.group).is_some_and(|leaver| is_gone(seen, leaver))
+}
+
 /// Returns whether a replica that the switchover needs has died or restarted.
-pub(in crate::controller) fn is_disrupted(seen: &Observed<'_>) -> bool {
-    leaver(&seen.group)
-        .zip(seen.group.notes.fence)
-        .is_some_and(|(leaver, fence)| is_gone(seen, leaver) || is_gone(seen, fence.winner))
+pub(super) fn is_disrupted(seen: &Observed<'_>, winner: i64) -> bool {
+    leaver(&seen.group).is_some_and(|leaver| is_gone(seen, leaver) || is_gone(seen, winner))
 }
 
 fn is_gone(seen: &Observed<'_>, id: i64) -> bool {

@@ -75,6 +75,8 @@ pub(in crate::controller) struct BrokerSettings {
     pub(super) is_slave: bool,
     /// `transientStorePoolEnable`. Its offset then lacks the messages that it has acknowledged since its last commit.
     pub(super) buffers_log: bool,
+    /// `enableSlaveActingMaster`. Such a slave stops copying once its master has left id 0 in the routes.
+    pub(super) may_act_as_master: bool,
 }
 
 pub(in crate::controller) async fn settings(brokers: &dyn Brokers, address: &str) -> Option<BrokerSettings> {
@@ -93,6 +95,7 @@ pub(in crate::controller) async fn settings(brokers: &dyn Brokers, address: &str
         sends_wait: period("slaveTimeout"),
         is_slave: value("brokerRole") == Some("SLAVE"),
         buffers_log: flag("transientStorePoolEnable") == Some(true),
+        may_act_as_master: flag("enableSlaveActingMaster") == Some(true),
         awaits_whole_set,
         needed_in_sync: count("minInSyncReplicas")?.max(acknowledging),
     })

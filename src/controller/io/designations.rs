@@ -7,14 +7,13 @@ use super::switchover::{ALLOWANCE, begin, is_fenceable};
 use crate::controller::decisions::candidacy::Target;
 use crate::controller::decisions::observed::Observed;
 use crate::controller::decisions::winner::{self, Occasion};
-use crate::controller::decisions::{replies, rules};
+use crate::controller::decisions::{fence, replies, rules};
 use crate::controller::request::GroupRequest;
 use crate::controller::{Caller, Controller, Error};
 use crate::remoting::protocol::Reply;
 use futures_util::{StreamExt, stream};
 use std::time::Duration;
 use storage::command::Name;
-use storage::controller::ControlledGroup;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -34,10 +33,6 @@ pub(in crate::controller) struct Designation {
     reply: oneshot::Sender<Result<Reply, Error>>,
 }
 
-fn is_fenced_for(group: &ControlledGroup, winner: i64) -> bool {
-    group.notes.fence.is_some_and(|fence| fence.winner == winner)
-}
-
 impl Controller {
     /// Handles code 1002 with `designateElect`.
     pub(in crate::controller) async fn designate(
@@ -50,7 +45,7 @@ impl Controller {
         let target = self.await_winner(broker, Some(winner), caller).await?;
         let decide = |seen: &Observed<'_>| {
             let may_win = winner::choose(seen, Occasion::Designated { wanted: Some(winner), target }).is_ok();
-            if is_fenced_for(&seen.group, winner) || may_win && is_fenceable(seen, winner) {
+            if fence::awaited_winner(seen) == Some(winner) || may_win && is_fenceable(seen, winner) {
                 return (None, None);
             }
             let decision = rules::decide(seen, &GroupRequest::Designate(winner), target);
@@ -98,7 +93,7 @@ impl Controller {
             deadline: Instant::now() + ALLOWANCE,
         };
         let decide = |seen: &Observed<'_>| {
-            if is_fenced_for(&seen.group, winner) {
+            if fence::awaited_winner(seen) == Some(winner) {
                 return (Ok((*seen.group).clone()), None);
             }
             match inquiry
@@ -129,7 +124,7 @@ impl Controller {
     /// Returns `None` if there is no fence to begin. It does not wait for the topics.
     async fn inquire_briefly(&self, brokers: &dyn Brokers, broker: &Name, winner: i64) -> Option<Inquiry> {
         let group = self.node.table().controlled_group(broker);
-        let master = group.master.filter(|_| !is_fenced_for(&group, winner))?;
+        let master = group.master.filter(|_| group.notes.fence.is_none_or(|fence| fence.winner != winner))?;
         match timeout(SETTINGS_WAIT, self.master_settings(brokers, broker)).await {
             Ok(Some(settings)) if settings.awaits_whole_set => {
                 let baseline = self.baseline(brokers, broker).await;

@@ -6,6 +6,7 @@ use crate::controller::Controller;
 use crate::controller::decisions::objection::SENDS_WAIT;
 use crate::controller::decisions::observed::Observed;
 use crate::controller::decisions::step_down;
+use futures_util::future::join;
 use std::ops::Range;
 use storage::command::Name;
 use storage::controller::ControlledGroup;
@@ -22,6 +23,8 @@ pub(super) struct Inquiry {
     pub(super) topics: Option<Difference>,
     /// The master's.
     pub(in crate::controller) settings: Option<BrokerSettings>,
+    /// Whether the master or the winner has `enableSlaveActingMaster=true`.
+    pub(super) has_acting_master: bool,
     /// See [`Controller::baseline`].
     pub(super) baseline: Option<i32>,
 }
@@ -59,7 +62,8 @@ impl Inquiry {
     /// Returns how the master of a group would be kept from acknowledging.
     pub(super) fn barrier(&self, seen: &Observed<'_>) -> Barrier {
         let ignores_set = self.settings.is_some_and(|master| !master.awaits_whole_set);
-        if ignores_set && step_down::is_possible(seen) { Barrier::StepDown } else { Barrier::Fence }
+        let can_step_down = !self.has_acting_master && step_down::is_possible(seen);
+        if ignores_set && can_step_down { Barrier::StepDown } else { Barrier::Fence }
     }
 
     /// Returns why the switchover is not lossless.
@@ -77,6 +81,10 @@ impl Inquiry {
                 "the master's slaveTimeout exceeds 3 s, so it must not win again until that has passed"
             }
             Some(master) if master.awaits_whole_set => return None,
+            Some(_) if self.has_acting_master => {
+                "the master lacks allAckInSyncStateSet=true, and with enableSlaveActingMaster=true the winner would \
+                stop copying if the master stepped down first"
+            }
             Some(_) => {
                 "the master lacks allAckInSyncStateSet=true, and can be made to step down first only with cluster version 9, \
                 notifyBrokerRoleChanged=true and its registration at these nodes"
@@ -95,8 +103,11 @@ impl Controller {
         winner: i64,
     ) -> Inquiry {
         let topics = topics::await_copy(brokers, group, winner).await;
-        let settings = self.master_settings(brokers, broker).await;
-        Inquiry { winner: Some(winner), topics, settings, baseline: self.baseline(brokers, broker).await }
+        let of_winner = async { brokers::settings(brokers, group.address(winner)?).await };
+        let (settings, of_winner) = join(self.master_settings(brokers, broker), of_winner).await;
+        let has_acting_master = settings.iter().chain(&of_winner).any(|told| told.may_act_as_master);
+        let baseline = self.baseline(brokers, broker).await;
+        Inquiry { winner: Some(winner), topics, settings, has_acting_master, baseline }
     }
 
     pub(super) async fn master_settings(

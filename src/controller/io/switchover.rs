@@ -67,7 +67,7 @@ pub(super) fn begin(
     unix_ms: u64,
 ) -> Result<Option<Update>, String> {
     let broker = seen.broker;
-    if let Some(winner) = seen.group.notes.fence.map(|running| running.winner) {
+    if let Some(winner) = fence::awaited_winner(seen) {
         return Err(format!(
             "a switchover of {broker} to replica {winner} is in progress; wait for it to end"
         ));

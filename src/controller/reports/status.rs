@@ -4,10 +4,10 @@ use super::hidden::HiddenTopic;
 use super::uncopied::Uncopied;
 use super::{NAMED_MAX, SAFE_RETURN};
 use crate::controller::decisions::candidacy::{outlasts_set, ranked, veto};
+use crate::controller::decisions::fence;
 use crate::controller::decisions::objection::{ELECTING, Effect};
 use crate::controller::decisions::observed::{Claim, LossPolicy, Observed, Presence};
 use crate::controller::decisions::replacement::{ReplacementObjection, may_replace};
-use crate::controller::decisions::step_down;
 use crate::util::text::shell_word;
 use serde::{Deserialize, Serialize};
 use storage::command::Name;
@@ -211,10 +211,6 @@ fn role_advice(seen: &Observed<'_>) -> String {
     )
 }
 
-fn is_stepping_down(seen: &Observed<'_>) -> bool {
-    step_down::leaver(&seen.group).is_some() && !step_down::is_disrupted(seen)
-}
-
 fn problem(seen: &Observed<'_>, unix_ms: u64) -> Option<(&'static str, String)> {
     const FORCE: &str = "`controller elect --force` elects a running replica, which may lose messages";
     let group = &*seen.group;
@@ -247,7 +243,7 @@ fn problem(seen: &Observed<'_>, unix_ms: u64) -> Option<(&'static str, String)> 
                 .to_owned(),
         ),
         (GroupPhase::Active, Some(Presence::Alive)) if seen.is_winner_overdue(unix_ms) => ("role-not-taken", role_advice(seen)),
-        (GroupPhase::Active, None) if is_stepping_down(seen) => ("switching", format!("the master has been told to step down for replica {}", group.notes.fence?.winner)),
+        (GroupPhase::Active, None) if fence::awaited_winner(seen).is_some() => ("switching", format!("the master has been told to step down for replica {}", group.notes.fence?.winner)),
         (GroupPhase::Active, Some(Presence::Alive)) => ("switching", format!("a switchover to replica {} is in progress", group.notes.fence?.winner)),
         (GroupPhase::Active, _) if seen.is_paused() => (
             "paused",

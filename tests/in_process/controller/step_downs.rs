@@ -1,8 +1,8 @@
 //! `controller elect` in a group with RocketMQ's default settings, whose master is told to step down first.
 
-use super::broker::{Replica, State};
+use super::broker::{Replica, State, ask};
 use super::short_members::{last_election, reach};
-use super::{NAME, cluster, group, set, state, until_master};
+use super::{NAME, cluster, group, outlast_timeout, set, state, until_master};
 use crate::nodes::{self, Node};
 use raft_namesrv::test_kit;
 use std::time::Duration;
@@ -174,4 +174,43 @@ async fn master_keeps_its_role_if_the_nodes_send_no_notices() {
     assert_eq!(set(&nodes[0], "notifyBrokerRoleChanged=false").await.code, 0);
     assert!(test_kit::elect(&nodes[0].running, &NAME.into(), Some(2), false).await.is_err());
     assert_eq!(state(&nodes[0]).await, State::new(Some(1), 1, &[1, 2], 4));
+}
+
+#[tokio::test(start_paused = true)]
+async fn master_keeps_its_role_if_a_slave_would_then_act_as_master() {
+    const ACTING: &str =
+        "allAckInSyncStateSet=false\nminInSyncReplicas=1\ninSyncReplicas=1\nenableSlaveActingMaster=true";
+    for (acting, is_told_to_step_down) in [(0, false), (1, false), (2, true)] {
+        let nodes = cluster(1).await;
+        let replicas: [_; 3] = group(&nodes).await;
+        replicas[0].use_default_settings().await;
+        replicas[acting].update(|me| me.settings = ACTING).await;
+        assert!(test_kit::elect(&nodes[0].running, &NAME.into(), Some(2), false).await.is_err());
+        assert_eq!(state(&nodes[0]).await.master_epoch > 1, is_told_to_step_down, "{acting}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn operator_can_elect_in_a_paused_group_once_the_master_is_gone() {
+    for uses_mqadmin in [false, true] {
+        let nodes = cluster(3).await;
+        let [mut master, slave] = group(&nodes).await;
+        let name = NAME.into();
+        test_kit::maintain(&nodes[0].running, &name, Directive::Pause, false).await.unwrap();
+        let _command = begin(&nodes[1], &mut master).await;
+        let elect = async || {
+            if uses_mqadmin {
+                let reply = ask(nodes[0].address(), &slave.identity().designate()).await;
+                if reply.code == 0 { Ok(()) } else { Err(reply.remark.unwrap().to_string()) }
+            } else {
+                test_kit::elect(&nodes[0].running, &name, Some(2), false).await
+            }
+        };
+        assert!(elect().await.unwrap_err().contains("switchover of g to replica 2"));
+
+        master.kill().await;
+        outlast_timeout().await;
+        assert_eq!(test_kit::problem(&nodes[0].running, NAME).await.unwrap().unwrap(), "paused");
+        assert_eq!((elect().await, last_election(&nodes[0])), (Ok(()), (2, true)));
+    }
 }

@@ -6,6 +6,7 @@
 
 use super::candidacy::outlasts_set;
 use super::observed::{LossPolicy, Observed};
+use super::restarts::only_excluded_have_more;
 use super::shortfall::{self, Shortfall};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -71,7 +72,9 @@ pub(in crate::controller) fn is_needed(seen: &Observed<'_>) -> bool {
     seen.loss_policy == LossPolicy::Unknown
         && match seen.group.master {
             Some(_) => survivors(seen).any(|id| shortfall::of(seen, id) >= Some(Shortfall::Likely)),
-            None => seen.candidates().iter().any(|candidate| outlasts_set(seen, candidate)),
+            None => {
+                seen.candidates().iter().any(|c| outlasts_set(seen, c) || only_excluded_have_more(seen, c.id))
+            }
         }
 }
 

@@ -1,7 +1,7 @@
 //! Members of the SyncStateSet that have restarted. Being in sync is a fact about a process: the next one may lack
 //! the log, or its tail.
 
-use super::observed::Observed;
+use super::observed::{LossPolicy, Observed};
 use crate::liveness::Heartbeat;
 use storage::controller::{Candidate, ControlledGroup, GroupPhase};
 use storage::deliberate_bug::Bug;
@@ -55,31 +55,44 @@ pub(super) fn may_follow(seen: &Observed<'_>, id: i64) -> bool {
 /// Returns the reason not to elect this replica yet.
 pub(in crate::controller) fn hold(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
     let has_waited = |member: &i64| seen.has_run_for(*member, seen.timeout(*member) * WAIT_TIMEOUTS);
-    doubt(seen, id).filter(|doubt| match doubt {
-        Doubt::Missing(_) => {
-            !seen.group.notes.restarted.iter().any(has_waited)
-                && !seen.table.settings().allows_unclean_election()
-        }
-        Doubt::LongerLog(_) => true,
+    let awaits_missing = !seen.group.notes.restarted.iter().any(has_waited)
+        && !seen.table.settings().allows_unclean_election();
+    let gives_up_logs = seen.loss_policy == LossPolicy::Elect && only_excluded_have_more(seen, id);
+    doubts(seen, id).into_iter().find(|doubt| match doubt {
+        Doubt::Missing(_) => awaits_missing,
+        Doubt::LongerLog(_) => !gives_up_logs,
     })
+}
+
+/// Returns whether only replicas that may not win have more than this one. A group that has not asked to wait gives up
+/// the ends of their logs, but not the whole of them.
+pub(super) fn only_excluded_have_more(seen: &Observed<'_>, id: i64) -> bool {
+    let longer = doubts(seen, id).into_iter().filter_map(|doubt| match doubt {
+        Doubt::LongerLog(other) => Some(seen.is_excluded(other)),
+        Doubt::Missing(_) => None,
+    });
+    longer.min() == Some(true)
+        && !seen.is_paused()
+        && seen.assured_log(id).is_some_and(|log| log.max_offset > 0)
 }
 
 /// Returns whether an election of this replica must raise an alert.
 pub(in crate::controller) fn is_unclean(seen: &Observed<'_>, id: i64) -> bool {
     seen.has_lost_log(id)
-        || doubt(seen, id).is_some_and(|doubt| match doubt {
+        || doubts(seen, id).first().is_some_and(|doubt| match *doubt {
             Doubt::Missing(other) => seen.group.sync_state_set.contains(&other) || may_have_shrunk(seen, id),
             Doubt::LongerLog(_) => true,
         })
 }
 
-fn doubt(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
+/// Returns the longer logs, the longest first, and then the missing replicas.
+fn doubts(seen: &Observed<'_>, id: i64) -> Vec<Doubt> {
     let group = &*seen.group;
     // A switchover compares the winner with the running master.
-    if !seen.has_restarted(id) || group.master.is_some_and(|master| seen.is_alive(master)) {
-        return None;
-    }
-    let own = seen.assured_log(id)?.max_offset;
+    let is_compared = seen.has_restarted(id) && group.master.is_none_or(|master| !seen.is_alive(master));
+    let Some(own) = seen.assured_log(id).filter(|_| is_compared).map(|log| log.max_offset) else {
+        return Vec::new();
+    };
     let is_member = |other: i64| group.sync_state_set.contains(&other);
     // An outsider matters if no other member can vouch for the log, or if there is no log at all.
     let others = group.replicas.keys().copied().filter(|other| {
@@ -91,10 +104,10 @@ fn doubt(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
     let counts = |h: &&Heartbeat| {
         h.max_offset > own && (is_member(h.id) || h.epoch >= last_epoch(group) || may_have_shrunk(seen, id))
     };
-    let longest =
-        others.clone().filter_map(|other| seen.returned(other)).filter(counts).max_by_key(|h| h.max_offset);
-    let longer = longest.map(|h| Doubt::LongerLog(h.id));
-    longer.or_else(|| others.clone().find(|other| seen.returned(*other).is_none()).map(Doubt::Missing))
+    let mut longer: Vec<_> = others.clone().filter_map(|other| seen.returned(other)).filter(counts).collect();
+    longer.sort_by_key(|h| h.max_offset);
+    let missing = others.filter(|other| seen.returned(*other).is_none()).map(Doubt::Missing);
+    longer.into_iter().rev().map(|h| Doubt::LongerLog(h.id)).chain(missing).collect()
 }
 
 /// Returns the epoch of the last master of a group that has none. Losing the master started the current epoch.

@@ -78,7 +78,7 @@ pub fn unregister(ask: &UnregisterBroker<'_>) -> Plan<'static> {
 }
 
 /// Handles QUERY_DATA_VERSION. A "changed" reply makes the broker register, so it is also sent if the leader
-/// reported the broker as not registered, or if the broker is registered under another name or id.
+/// reported the broker as not registered, if the broker is registered under another name or id, or if it may be parked.
 #[must_use]
 pub fn query_data_version(ask: &QueryDataVersion<'_>, context: ReadContext<'_>) -> Reply {
     let key = BrokerKey { cluster: ask.cluster.into(), address: ask.address.into() };
@@ -88,9 +88,22 @@ pub fn query_data_version(ask: &QueryDataVersion<'_>, context: ReadContext<'_>) 
     let same = ask.data_version == Some(live.data_version)
         && ask.broker.is_none_or(|name| *name == *live.broker)
         && ask.id.is_none_or(|id| id == live.id)
-        && !context.broker_not_registered;
+        && !context.broker_not_registered
+        && !may_be_parked(context.table, &live.broker, &key.address);
     let changed = if same { "false" } else { "true" };
     Reply { body: body::data_version(live.data_version), ..Reply::success().with("changed", changed) }
+}
+
+/// Returns whether a controlled slave has not joined its master's set. It may lack the replication address, which only
+/// the reply to a registration carries.
+fn may_be_parked(table: &RouteInfo, broker: &str, address: &Name) -> bool {
+    let group = table.controlled_group(broker);
+    // A replica whose disk was replaced has two ids.
+    let mut ids = group.replicas.keys().filter(|id| group.address(**id) == Some(address)).peekable();
+    table.is_controller()
+        && group.master.is_some()
+        && ids.peek().is_some()
+        && ids.all(|id| !group.sync_state_set.contains(id))
 }
 
 /// Handles GET_BROKER_MEMBER_GROUP.

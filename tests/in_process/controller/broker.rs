@@ -176,15 +176,25 @@ impl Identity {
         self.registration(true, master_epoch, self.topics)
     }
 
+    /// Builds the question whether [`Self::register_route`] is needed.
+    pub(crate) fn query_data_version(&self, is_master: bool, master_epoch: i32) -> RemotingCommand {
+        let DataVersion { counter, state_version, timestamp } = data_version(master_epoch, &[]);
+        let version = json!({"counter": counter, "stateVersion": state_version, "timestamp": timestamp});
+        numbered(
+            RemotingCommand { code: 322, ..self.header(is_master).unregister() }
+                .with_body(version.to_string()),
+        )
+    }
+
+    fn header(&self, is_master: bool) -> BrokerHeader {
+        let id = if is_master { 0 } else { self.id.try_into().unwrap() };
+        BrokerHeader { cluster: "C".into(), name: self.name.clone(), address: self.address.clone(), id }
+    }
+
     fn registration(&self, is_master: bool, master_epoch: i32, more: &[(&str, u8)]) -> RemotingCommand {
-        let epoch = i64::from(master_epoch);
-        let counter = epoch + more.iter().map(|(_, queues)| i64::from(*queues)).sum::<i64>();
-        let version = DataVersion { counter, state_version: epoch, timestamp: 1_700_000_000_000 + counter };
+        let version = data_version(master_epoch, more);
         let topics = self.built_in_topics().into_iter().chain(more.iter().copied());
         let topics = TopicTable::new(version, topics.map(|(topic, queues)| (topic, u64::from(queues))));
-        let id = if is_master { 0 } else { self.id.try_into().unwrap() };
-        let header =
-            BrokerHeader { cluster: "C".into(), name: self.name.clone(), address: self.address.clone(), id };
         // A broker that creates topics on demand lists this one as inheritable.
         let body = String::from_utf8_lossy(topics.body())
             .replace(r#""TBW102":{"attributes":{},"order":false,"perm":6"#, r#""TBW102":{"perm":7"#)
@@ -192,8 +202,14 @@ impl Identity {
                 r#""topicQueueMappingInfoMap":{}"#,
                 &format!(r#""topicQueueMappingInfoMap":{}"#, self.mappings("currIdMap", "0")),
             );
-        numbered(header.register(&self.ha_address(), &TopicTable::encoded(body)))
+        numbered(self.header(is_master).register(&self.ha_address(), &TopicTable::encoded(body)))
     }
+}
+
+fn data_version(master_epoch: i32, topics: &[(&str, u8)]) -> DataVersion {
+    let epoch = i64::from(master_epoch);
+    let counter = epoch + topics.iter().map(|(_, queues)| i64::from(*queues)).sum::<i64>();
+    DataVersion { counter, state_version: epoch, timestamp: 1_700_000_000_000 + counter }
 }
 
 /// A group's state, as code 1004 reports it.

@@ -93,6 +93,59 @@ async fn excluded_replica_does_not_take_over() {
     assert_eq!(last_election(&nodes[0]), (3, true));
 }
 
+#[tokio::test(start_paused = true)]
+async fn default_group_gives_up_the_tail_that_only_an_excluded_replica_has() {
+    for (settings, is_member, offset, wins) in [
+        (DEFAULTS, false, 100, true),
+        (DEFAULTS, true, 100, true),
+        (RECOMMENDED, false, 100, false),
+        (RECOMMENDED, true, 100, false),
+        (DEFAULTS, false, 0, false),
+    ] {
+        let nodes = cluster(3).await;
+        let [master, slave] = broker::group(&addresses(&nodes), NAME, TIMEOUT).await;
+        test_kit::maintain(&nodes[0].running, &NAME.into(), Directive::Exclude(2), false).await.unwrap();
+        for replica in [&master, &slave] {
+            replica.update(|me| me.settings = settings).await;
+            reach(replica, 300).await;
+        }
+        master.sync(if is_member { &[1, 2] } else { &[1] }).await;
+        sleep(TIMEOUT).await;
+        master.kill().await;
+        until_master(&nodes[0], None).await;
+        sleep(TIMEOUT).await;
+        reach(&master, offset).await;
+        restart(&master).await;
+        assert_eq!(state(&nodes[0]).await.master, wins.then_some(1), "{settings}, {is_member}, {offset}");
+        assert_eq!(last_election(&nodes[0]), (1, wins));
+    }
+}
+
+/// With `forceRegister=false`, a broker registers only if a node says that its data has changed.
+#[tokio::test(start_paused = true)]
+async fn slave_is_made_to_register_until_it_has_joined_its_masters_set() {
+    let nodes = cluster(1).await;
+    let must_register = async |replica: &Replica, is_master, epoch| {
+        let reply = replica.done(&replica.identity().query_data_version(is_master, epoch)).await;
+        reply.field("changed") == Some("true")
+    };
+    let [master, slave] = orphans(&nodes, DEFAULTS).await;
+    source(&slave).await;
+    assert!(!must_register(&slave, false, 2).await, "there is no master to follow");
+    restart(&master).await;
+    source(&slave).await;
+    master.take_role().await;
+    assert_eq!([must_register(&master, true, 3).await, must_register(&slave, false, 3).await], [false, true]);
+    assert_eq!(source(&slave).await, Some(master.identity().ha_address()));
+
+    reach(&slave, 300).await;
+    master.sync(&[1, 2]).await;
+    assert!(!must_register(&slave, false, 3).await);
+    let plain = Replica::new(&addresses(&nodes), NAME, 7, TIMEOUT).await;
+    plain.done(&plain.identity().register_route(false, 0)).await;
+    assert!(!must_register(&plain, false, 0).await);
+}
+
 /// It would connect to itself, and drop itself from its set as the next master.
 #[tokio::test(start_paused = true)]
 async fn master_that_registers_as_a_slave_does_not_get_its_own_address() {

@@ -1,6 +1,7 @@
 //! Tests of the pure rules, on observations that the test sets. `tests/in_process/controller` runs whole clusters.
 
 mod adoption;
+mod advice;
 mod departures;
 mod fences;
 mod hidden_topics;

@@ -108,7 +108,7 @@ impl WinnerObjection {
                  `mqadmin cleanBrokerMetadata -a NODE_ADDRESS -c CLUSTER -bn {} -b {other}`", shell_word(broker)
             ),
             Self::Restarted(Doubt::LongerLog(other)) => {
-                format!("has restarted with a shorter log than replica {other}; elect that one")
+                format!("has restarted with a shorter log than replica {other}; elect that one with {}", forced_election(broker, Some(other)))
             }
             Self::Short(Shortfall::Certain) => {
                 "lacks messages that the master has confirmed; start another replica, or that master unless its disk \
@@ -117,9 +117,11 @@ impl WinnerObjection {
             Self::Short(_) => {
                 "has not shown yet that it has all messages that the master has confirmed; wait for its heartbeats".to_owned()
             }
-            Self::Excluded => "is excluded from elections; `controller exclude --undo` ends that".to_owned(),
+            Self::Excluded => format!(
+                "is excluded from elections; `raft-namesrv controller exclude {} --id {id} --undo` ends that", shell_word(broker)
+            ),
             Self::Stopping => {
-                "is about to stop; restart it, or run `controller prepare-stop --undo`".to_owned()
+                "is about to stop; restart it, or run `raft-namesrv controller prepare-stop ADDRESS --undo`".to_owned()
             }
             Self::Readmitted => format!(
                 "has just stepped down as the master, and may win {} s after its return to the SyncStateSet; wait for that",
@@ -128,9 +130,15 @@ impl WinnerObjection {
             Self::LostLog => "has lost its commit log; start or elect another replica".to_owned(),
             Self::Behind(bytes) => format!(
                 "is {bytes} bytes behind the master; try again once it has caught up, or give up those messages \
-                 with `raft-namesrv controller elect --force`"
+                 with {}", forced_election(broker, Some(id))
             ),
         };
         format!("replica {id} of {broker} {why}")
     }
+}
+
+/// Returns the command for a forced election, quoted for a message.
+pub(in crate::controller) fn forced_election(broker: &str, id: Option<i64>) -> String {
+    let id = id.map(|id| format!(" --id {id}")).unwrap_or_default();
+    format!("`raft-namesrv controller elect {}{id} --force`", shell_word(broker))
 }

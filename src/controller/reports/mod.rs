@@ -2,6 +2,7 @@
 
 pub(super) mod alerts;
 pub(super) mod hidden;
+mod problem;
 pub(super) mod status;
 pub(super) mod uncopied;
 

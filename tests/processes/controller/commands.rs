@@ -60,7 +60,11 @@ async fn group_without_a_master_is_explained_and_a_forced_election_keeps_the_epo
     until_master(&node, None).await;
     alerted(&node, &["no-master"]);
     until_problem(&node, Some("no-in-sync-replica"));
-    until_prints(0, &format!("controller status --http {}", node.http()), "controller elect --force");
+    until_prints(
+        0,
+        &format!("controller status --http {}", node.http()),
+        &format!("controller elect {NAME} --force"),
+    );
     assert!(refusal(&node, &["elect", NAME]).contains("no other member of the SyncStateSet"));
     assert!(refusal(&node, &["elect", NAME, "--force", "--id", "1"]).contains("is not running"));
     until_exits(0, &format!("controller elect {NAME} --force --id 2 --http {}", node.http()));

@@ -65,6 +65,7 @@ mod tests {
         for (text, address) in [
             ("[fd00::1]:1", "[fd00::1]:1"),
             ("fd00:0:0:0:0:0:0:1:1", "[fd00::1]:1"),
+            ("[fd00:0:0:0:0:0:0:1%eth0]:1", "[fd00::1]:1"),
             ("[::ffff:10.0.0.1]:1", "10.0.0.1:1"),
         ] {
             assert_eq!(socket_address(text), Some(address.parse().unwrap()));

@@ -8,6 +8,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{LazyLock, OnceLock};
 use std::time::Duration;
+use storage::HostPort;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -22,7 +23,8 @@ static REPORT_WAIT: OnceLock<fn(&str)> = OnceLock::new();
 /// now belongs to another broker.
 async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
     static LOOKUPS: LazyLock<Lookups> = LazyLock::new(Lookups::default);
-    if let Ok(address) = address.parse() {
+    // The standard parser takes a link-local address whose zone is a number.
+    if let Some(address) = HostPort::or_host(address).socket_address().or(address.parse().ok()) {
         return Ok(vec![address]);
     }
     let name = address.to_owned();

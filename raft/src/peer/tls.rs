@@ -45,8 +45,11 @@ impl CallerCertificate {
 /// # Errors
 /// The host is neither a DNS name nor an IP address.
 pub fn server_name(address: &str) -> io::Result<ServerName<'static>> {
-    let host = HostPort::or_host(address).bare_host();
-    ServerName::try_from(host.to_owned())
+    let parts = HostPort::or_host(address);
+    let host = parts.bare_host();
+    parts
+        .ip()
+        .map_or_else(|| ServerName::try_from(host.to_owned()), |ip| Ok(ip.into()))
         .map_err(|_| io::Error::other(format!("{host} is not a valid TLS server name")))
 }
 

@@ -141,3 +141,20 @@ pub(crate) async fn secure(
     let connected = Box::pin(TlsConnector::from(config).connect(raft::server_name(address)?, stream)).await;
     Ok(Box::new(connected.map_err(|error| io::Error::new(error.kind(), format!("TLS failed: {error}")))?))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::net::TcpListener;
+
+    /// Notices and questions connect this way. The IPv6 form of 127.0.0.1 needs no IPv6 address on this host.
+    #[tokio::test]
+    async fn broker_is_reached_although_its_address_has_the_zone_of_its_own_host() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = format!("[0:0:0:0:0:ffff:7f00:1%eth7]:{}", listener.local_addr().unwrap().port());
+        let (client, server) = for_channel_binding().unwrap();
+        let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(server));
+        let accepted = async { acceptor.accept(listener.accept().await?.0).await };
+        tokio::try_join!(connect(&address, Some(Arc::new(client))), accepted).unwrap();
+    }
+}

@@ -216,6 +216,16 @@ async fn broker_on_the_nodes_host_is_probed_although_it_connects_from_another_ad
     until("it is probed", async || own.answers() > 0).await;
 }
 
+/// The IPv6 form of 127.0.0.1 needs no IPv6 address on this host.
+#[tokio::test]
+async fn broker_whose_address_has_a_zone_is_probed() {
+    let node = probing_for(2).await;
+    let mut zoned = Listening::on("127.0.0.1", "zoned").await;
+    zoned.broker.address = zoned.broker.address.replace("127.0.0.1", "[0:0:0:0:0:ffff:7f00:1%eth7]");
+    let _open = registered(&node, &zoned.broker).await;
+    until("it is probed", async || zoned.answers() > 0).await;
+}
+
 #[tokio::test]
 async fn broker_that_logs_an_error_for_each_probe_gets_few() {
     let node = probing_for(2).await;

@@ -24,6 +24,10 @@ pub(crate) const TALLIED_NAMES_MAX: usize = 16 << 20;
 
 /// A RocketMQ reply that a command or the Rust client reads. The first bytes of an HTTP response must exceed it.
 pub(crate) const CLIENT_REPLY_BYTES_MAX: usize = 1 << 30;
+/// A broker's answer to a question. The most topics that may register take about 41 MB with ordinary names.
+pub(crate) const BROKER_REPLY_BYTES_MAX: usize = 256 << 20;
+/// The large answers of brokers that a node holds at once. One that is larger still is read alone.
+pub(crate) const BROKER_REPLIES_BYTES_MAX: usize = 64 << 20;
 
 // The upstream of `clusterTest`
 

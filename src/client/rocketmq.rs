@@ -130,6 +130,24 @@ impl Connection {
         Ok(responses)
     }
 
+    /// Waits for the start of the next frame, and returns its size.
+    pub(crate) async fn next_frame_bytes(&mut self) -> Result<usize, Error> {
+        loop {
+            if let Some(bytes) = self.decoder.front_bytes(&self.received) {
+                return Ok(bytes);
+            }
+            // This only reports a length that is invalid.
+            self.decoder.next(&mut self.received)?;
+            self.read().await?;
+        }
+    }
+
+    /// Reads the last response, which has this size, and closes the connection.
+    pub(crate) async fn into_response(mut self, bytes: usize) -> Result<RemotingCommand, Error> {
+        self.received.reserve(bytes + READ_BYTES);
+        self.with_replies_up_to(bytes).next_response().await
+    }
+
     async fn next_response(&mut self) -> Result<RemotingCommand, Error> {
         loop {
             while let Some(response) = self.decoder.next(&mut self.received)? {

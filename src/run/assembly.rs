@@ -129,8 +129,7 @@ pub(crate) async fn assemble(
         service.forwarding().attach(client.clone(), limits.in_flight, limits.in_flight_per_connection);
         client.follow(source, node.clone())
     });
-    let over_tcp =
-        TcpBrokers { service: Arc::clone(&service), credentials: Arc::clone(&machine.credentials) };
+    let over_tcp = TcpBrokers::new(Arc::clone(&service), Arc::clone(&machine.credentials));
     let running = RunningNode {
         brokers: brokers.unwrap_or_else(|| Arc::new(over_tcp)),
         address: clients.address(),

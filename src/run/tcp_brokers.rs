@@ -1,12 +1,13 @@
 //! Carries probes and the controller's questions to brokers over TCP, with the TLS settings and keys of notices.
 
-use crate::client::{Connection, Identity};
+use crate::client::{self, Connection, Identity};
 use crate::controller::Brokers;
+use crate::limits::{BROKER_REPLIES_BYTES_MAX, BROKER_REPLY_BYTES_MAX};
 use crate::namesrv::service::Service;
 use crate::remoting::wire::{RemotingCommand, WireError};
 use crate::rocketmq_port::{ClientStream, DeadPeer};
 use crate::security::credentials::Credentials;
-use crate::util::dns;
+use crate::util::{budget, dns};
 use futures_util::future::BoxFuture;
 use raft::{BoxedStream, WarnLimit};
 use std::error::Error;
@@ -16,7 +17,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
-use tokio::time::sleep;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// A broker also takes sends this far below its port.
@@ -28,9 +30,24 @@ const CUT_PATH: DeadPeer = DeadPeer {
     user_timeout: Duration::from_secs(3),
 };
 
+/// Answers up to this size need no budget, so that listings never delay the questions of a failover.
+const SMALL_ANSWER_BYTES: usize = 256 << 10;
+/// How long a large answer may wait for its share of the budget. TCP holds it back meanwhile.
+const BUDGET_WAIT: Duration = Duration::from_secs(30);
+/// How long a large answer may then take to arrive.
+const TRANSFER_WAIT: Duration = Duration::from_secs(10);
+
 pub(super) struct TcpBrokers {
-    pub(super) service: Arc<Service>,
-    pub(super) credentials: Arc<Credentials>,
+    service: Arc<Service>,
+    credentials: Arc<Credentials>,
+    /// One permit for each byte of large answers.
+    budget: Arc<Semaphore>,
+}
+
+impl TcpBrokers {
+    pub(super) fn new(service: Arc<Service>, credentials: Arc<Credentials>) -> Self {
+        Self { service, credentials, budget: Arc::new(Semaphore::new(BROKER_REPLIES_BYTES_MAX)) }
+    }
 }
 
 impl Brokers for TcpBrokers {
@@ -38,11 +55,12 @@ impl Brokers for TcpBrokers {
         &'a self,
         address: &'a str,
         request: RemotingCommand,
+        patience: Duration,
     ) -> BoxFuture<'a, Option<RemotingCommand>> {
         let identity = Identity::anonymous(self.credentials.notices.as_ref().map(|tls| tls.load_full()));
         let request = self.service.sign_for(address, request);
         Box::pin(async move {
-            let response = Connection::open(address, &identity).await.ok()?.call(&request).await;
+            let response = call(address, &identity, &request, patience, &self.budget).await;
             response.inspect_err(|error| warn_if_too_large(address, &**error)).ok()
         })
     }
@@ -67,6 +85,31 @@ impl Brokers for TcpBrokers {
     }
 }
 
+/// Takes from the budget only once the answer has begun, so that a silent broker holds none of it.
+async fn call(
+    address: &str,
+    identity: &Identity,
+    request: &RemotingCommand,
+    patience: Duration,
+    budget: &Arc<Semaphore>,
+) -> Result<RemotingCommand, client::Error> {
+    let deadline = Instant::now() + patience;
+    let begun = async {
+        let mut connection =
+            Connection::open(address, identity).await?.with_replies_up_to(BROKER_REPLY_BYTES_MAX);
+        connection.send(request).await?;
+        connection.next_frame_bytes().await.map(|bytes| (bytes, connection))
+    };
+    let (bytes, connection) = timeout_at(deadline, begun).await??;
+    if bytes <= SMALL_ANSWER_BYTES {
+        return timeout_at(deadline, connection.into_response(bytes)).await?;
+    }
+    let share = u32::try_from(bytes.min(BROKER_REPLIES_BYTES_MAX))?;
+    let permits = timeout(BUDGET_WAIT, Arc::clone(budget).acquire_many_owned(share)).await??;
+    let response = timeout(TRANSFER_WAIT, connection.into_response(bytes)).await??;
+    Ok(RemotingCommand { body: budget::hold(response.body, permits), ..response })
+}
+
 fn warn_if_too_large(address: &str, error: &(dyn Error + 'static)) {
     static TOO_LARGE: WarnLimit = WarnLimit::new();
     if let Some(WireError::FrameLength { .. }) = error.downcast_ref()
@@ -76,8 +119,7 @@ fn warn_if_too_large(address: &str, error: &(dyn Error + 'static)) {
             ?address,
             %error,
             held_back,
-            "a broker's answer is too large, so its topics are not checked, and its slaves may not copy them either; upgrade \
-             it to 5.5.1 and leave enableSplitMetadata on"
+            "a broker's answer is too large, so its topics are not checked; spread them over more broker names"
         );
     }
 }
@@ -95,4 +137,53 @@ async fn until_closed(address: &str) -> Option<()> {
         }
     }
     Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::remoting::wire::{Serialization, encode};
+    use bytes::BytesMut;
+    use tokio::io::AsyncWriteExt;
+    use tokio::net::TcpListener;
+
+    const PATIENCE: Duration = Duration::from_secs(30);
+
+    /// Asks a new broker, whose answer has a body of this size. Without one, it stays silent.
+    async fn ask(body_bytes: Option<usize>, budget: Arc<Semaphore>) -> RemotingCommand {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        tokio::spawn(async move {
+            let (mut stream, mut frame) = (listener.accept().await?.0, BytesMut::new());
+            if let Some(bytes) = body_bytes {
+                let response = RemotingCommand { flag: 1, ..RemotingCommand::request(0, 1) };
+                encode(&response.head(), &vec![0; bytes], Serialization::Json, &mut frame);
+            }
+            stream.write_all(&frame).await?;
+            stream.read_to_end(&mut Vec::new()).await
+        });
+        call(&address, &Identity::anonymous(None), &RemotingCommand::request(21, 1), PATIENCE, &budget)
+            .await
+            .unwrap()
+    }
+
+    #[tokio::test]
+    async fn large_answers_share_a_budget_that_silent_brokers_and_small_answers_do_not_touch() {
+        let budget = Arc::new(Semaphore::new(BROKER_REPLIES_BYTES_MAX));
+        let _silent = tokio::spawn(ask(None, Arc::clone(&budget)));
+        let first = ask(Some(40 << 20), Arc::clone(&budget)).await;
+        assert_eq!((first.body.len(), budget.available_permits() >> 20), (40 << 20, 23));
+
+        let second = tokio::spawn(ask(Some(BROKER_REPLIES_BYTES_MAX + 1), Arc::clone(&budget)));
+        // A waiter takes what is left.
+        while budget.available_permits() > 0 {
+            assert!(!second.is_finished());
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(ask(Some(50_000), Arc::clone(&budget)).await.body.len(), 50_000);
+        assert!(!second.is_finished());
+        drop(first);
+        assert_eq!(second.await.unwrap().body.len(), BROKER_REPLIES_BYTES_MAX + 1);
+        assert_eq!(budget.available_permits(), BROKER_REPLIES_BYTES_MAX);
+    }
 }

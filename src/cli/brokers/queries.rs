@@ -3,7 +3,8 @@
 use crate::cli::Failure;
 use crate::cli::client::Client;
 use crate::client::settings_of;
-use crate::remoting::protocol::body::{Listed, ListedTopic, TopicListing, each_entry};
+use crate::limits::BROKER_REPLY_BYTES_MAX;
+use crate::remoting::protocol::body::{GET_ALL_TOPIC_CONFIG, ListedTopic, each_entry, listed_topics};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::result;
 use crate::remoting::wire::json::Reader;
@@ -25,8 +26,6 @@ const CONSUMER_NOT_ONLINE: i32 = 206;
 /// Java's hash codes of the tags `ack` and `bAck`.
 const POP_ACK_TAGS: [i64; 2] = [96_393, 2_985_159];
 const RECORDS_PER_QUERY: usize = 1000;
-/// Enough for the most topics that may register, from a broker that has no pages.
-const REPLY_BYTES_MAX: usize = 256 << 20;
 
 /// The next offset to read, by queue id.
 pub(super) type Offsets = BTreeMap<i64, i64>;
@@ -54,7 +53,7 @@ pub(super) struct Broker(Client);
 
 impl Broker {
     pub(super) async fn connect(address: &str, timeout: Duration) -> Asked<Self> {
-        Ok(Self(Client::connect(address, timeout).await?.with_replies_up_to(REPLY_BYTES_MAX)))
+        Ok(Self(Client::connect(address, timeout).await?.with_replies_up_to(BROKER_REPLY_BYTES_MAX)))
     }
 
     pub(super) async fn settings(&mut self) -> Asked<Properties> {
@@ -79,17 +78,7 @@ impl Broker {
     }
 
     pub(super) async fn topics(&mut self) -> Asked<BTreeMap<Name, ListedTopic>> {
-        let mut listing = TopicListing::default();
-        loop {
-            let response = self.must(listing.request()).await?;
-            match listing.add(&response).map_err(invalid)? {
-                Listed::Partly => {}
-                Listed::Wholly => return Ok(listing.topics),
-                Listed::InVain => {
-                    return Err(NoAnswer::Passing("the broker's topics keep changing".to_owned()));
-                }
-            }
-        }
+        listed_topics(&self.must(request(GET_ALL_TOPIC_CONFIG)).await?.body).map_err(invalid)
     }
 
     /// Returns whether a connected consumer of the group reads the topic.

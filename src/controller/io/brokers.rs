@@ -1,6 +1,6 @@
 //! The controller's questions to brokers. Each returns `None` if the broker refuses it or does not answer in time.
 
-use crate::remoting::protocol::body::{Listed, ListedTopic, TopicListing};
+use crate::remoting::protocol::body::{GET_ALL_TOPIC_CONFIG, ListedTopic, listed_topics};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::result::SUCCESS;
 use bytes::Bytes;
@@ -21,20 +21,24 @@ const GET_BROKER_CONFIG: i32 = 26;
 const GET_BROKER_HA_STATUS: i32 = 907;
 const GET_BROKER_EPOCH_CACHE: i32 = 1007;
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// How many of the nodes' own questions run at once. An answer can have many megabytes.
+/// A broker encodes all of its topics before it sends the first byte.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(10);
+/// How many of the nodes' own questions run at once.
 const TURNS: usize = 4;
 /// A question that takes longer gives its turn to the next, so that silent brokers do not hold up the others.
 const TURN: Duration = Duration::from_millis(250);
 /// Bounds the questions that have given up their turn.
 const OPEN_MAX: usize = 64;
 
-/// How a node reaches brokers. The caller sets the time limits.
+/// How a node reaches brokers.
 pub trait Brokers: Send + Sync {
-    /// Returns the response to a request, or `None` if the connection fails.
+    /// Returns the response to a request, or `None` if the connection fails or no response begins within `patience`. A large
+    /// one may take longer, and holds up others until its body is dropped.
     fn call<'a>(
         &'a self,
         address: &'a str,
         request: RemotingCommand,
+        patience: Duration,
     ) -> BoxFuture<'a, Option<RemotingCommand>>;
 
     /// Waits until a broker has closed its clients' connections and its ports. Returns `false` if that cannot be seen.
@@ -114,23 +118,15 @@ pub(in crate::controller) async fn max_offset(brokers: &dyn Brokers, address: &s
 }
 
 pub(super) async fn topics(brokers: &dyn Brokers, address: &str) -> Option<BTreeMap<Name, ListedTopic>> {
-    let mut listing = TopicListing::default();
-    loop {
-        let response = call(brokers, address, listing.request()).await?;
-        // A page can have many megabytes.
-        let added = raft::background(move || listing.add(&response).map(|listed| (listing, listed)));
-        match added.await.ok()?.ok()? {
-            (pages, Listed::Partly) => listing = pages,
-            (pages, Listed::Wholly) => return Some(pages.topics),
-            (_, Listed::InVain) => return None,
-        }
-    }
+    let body = ask_within(LISTING_TIMEOUT, brokers, address, GET_ALL_TOPIC_CONFIG).await?;
+    raft::background(move || listed_topics(&body)).await.ok()?.ok()
 }
 
 async fn ask(brokers: &dyn Brokers, address: &str, code: i32) -> Option<Bytes> {
-    Some(call(brokers, address, RemotingCommand::request(code, 1)).await?.body)
+    ask_within(TIMEOUT, brokers, address, code).await
 }
 
-async fn call(brokers: &dyn Brokers, address: &str, request: RemotingCommand) -> Option<RemotingCommand> {
-    timeout(TIMEOUT, brokers.call(address, request)).await.ok()?.filter(|response| response.code == SUCCESS)
+async fn ask_within(patience: Duration, brokers: &dyn Brokers, address: &str, code: i32) -> Option<Bytes> {
+    let response = brokers.call(address, RemotingCommand::request(code, 1), patience).await?;
+    (response.code == SUCCESS).then_some(response.body)
 }

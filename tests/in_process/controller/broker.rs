@@ -575,6 +575,8 @@ async fn receive_notices(
                 let body = match request.code {
                     _ if me.refuses => String::new(),
                     GET_BROKER_CONFIG => me.settings.to_owned(),
+                    // A page can lack topics without a sign of that.
+                    21 if request.field("topicSeq").is_some() => r#"{"topicConfigTable":{}}"#.to_owned(),
                     21 => me.topic_table(),
                     907 => json!({"master": true, "inSyncSlaveNums": me.in_sync_slaves}).to_string(),
                     1007 => json!({"maxOffset": me.max_offset}).to_string(),

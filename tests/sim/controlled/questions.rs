@@ -14,7 +14,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, Weak};
-use tokio::time::sleep;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
 
 const GET_BROKER_CONFIG: i32 = 26;
 
@@ -71,8 +72,9 @@ impl Brokers for Questions {
         &'a self,
         address: &'a str,
         request: RemotingCommand,
+        patience: Duration,
     ) -> BoxFuture<'a, Option<RemotingCommand>> {
-        Box::pin(async move {
+        let response = async move {
             let for_settings =
                 u64::from(request.code == GET_BROKER_CONFIG && !self.told.lock().unwrap().contains(address));
             self.record.lock().unanswered_questions += for_settings;
@@ -87,7 +89,8 @@ impl Brokers for Questions {
                 self.record.lock().unanswered_questions -= for_settings;
             }
             Some(RemotingCommand::request(self.are_refused.into(), request.opaque).with_body(body))
-        })
+        };
+        Box::pin(async move { timeout(patience, response).await.ok()? })
     }
 
     fn until_closed<'a>(&'a self, address: &'a str) -> BoxFuture<'a, bool> {

@@ -12,7 +12,7 @@ pub use brokers::{cluster_info, member_group};
 pub use listed_brokers::brokers_of_cluster_info;
 pub(crate) use listed_brokers::each_entry;
 pub(crate) use listed_brokers::{clusters_of_cluster_info, read_groups};
-pub(crate) use listed_topics::{Listed, ListedTopic, TopicListing};
+pub(crate) use listed_topics::{GET_ALL_TOPIC_CONFIG, ListedTopic, listed_topics};
 pub use lists::{data_version, kv_table, topic_list};
 pub(crate) use route::{RouteEntry, RouteExtras, RouteFragment, encode_route};
 

@@ -88,20 +88,25 @@ pub(in crate::controller) fn choose(seen: &Observed<'_>, occasion: Occasion) -> 
             )?;
             Ok((winner, ElectionReason::Designated))
         }
-        Occasion::Aborted(memory) => {
-            Ok((after_abort(seen, memory).ok_or(NoElection::NoCandidate)?.id, ElectionReason::NoMaster))
-        }
+        Occasion::Aborted(memory) => after_abort(seen, memory).ok_or(NoElection::NoCandidate),
     }
 }
 
 /// The master that has stepped down has all messages. So it wins even if it is excluded, and the group waits for it as for
 /// any master.
-fn after_abort(seen: &Observed<'_>, memory: Option<Memory>) -> Option<Candidate> {
+fn after_abort(seen: &Observed<'_>, memory: Option<Memory>) -> Option<(i64, ElectionReason)> {
     let leaver = step_down::leaver(&seen.group)?;
-    if !seen.has_restarted(leaver) && may_replace(seen, memory).is_err() {
-        return seen.candidates().into_iter().find(|c| c.id == leaver);
-    }
-    if seen.is_paused() { returned_master(seen) } else { successor(seen) }
+    let failure =
+        if seen.has_restarted(leaver) { Ok(ElectionReason::Restarted) } else { may_replace(seen, memory) };
+    let Ok(reason) = failure else {
+        return seen
+            .candidates()
+            .iter()
+            .any(|c| c.id == leaver)
+            .then_some((leaver, ElectionReason::NoMaster));
+    };
+    let winner = if seen.is_paused() { returned_master(seen) } else { successor(seen) };
+    Some((winner?.id, reason))
 }
 
 fn requested(seen: &Observed<'_>, requester: i64) -> Choice {

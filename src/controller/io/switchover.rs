@@ -277,14 +277,13 @@ impl Controller {
             }
             Some(change @ GroupChange::FenceAborted { .. }) => change.to_string(),
             Some(GroupChange::MasterElected(won)) if won.reason == ElectionReason::NoMaster => {
-                let why = if Some(won.id) == fence::old_master(started) {
-                    "the winner did not catch up in time or a replica failed"
-                } else {
-                    "the master failed, so acknowledged messages can be lost"
-                };
-                format!("the switchover was aborted, because {why}: {won}")
+                format!(
+                    "the switchover was aborted, because the winner failed or did not catch up in time: {won}"
+                )
             }
-            Some(change) => format!("the switchover was overtaken: {change}"),
+            Some(change) => {
+                format!("the switchover was overtaken, so messages can be lost as in any failover: {change}")
+            }
             None => "this node has not seen the result of the switchover".to_owned(),
         };
         Err(Error::Refused(format!("{what}. See `raft-namesrv controller status`")))

@@ -89,13 +89,24 @@ pub fn brokers_answering(running: &RunningNode) -> usize {
 /// # Errors
 /// The election was refused, or its outcome is unknown.
 pub async fn elect(running: &RunningNode, broker: &Name, id: Option<i64>, force: bool) -> Result<(), String> {
-    let controller = &running.service.controller;
-    let result = if force {
-        controller.elect(broker, id, force, &operator()).await.map(drop)
-    } else {
-        controller.switch_over(&*running.brokers, broker, id, &operator()).await.map(drop)
-    };
-    result.map_err(|error| error.to_string())
+    if !force {
+        return switch_over(running, broker, id).await.map(drop);
+    }
+    let result = running.service.controller.elect(broker, id, force, &operator()).await;
+    result.map(drop).map_err(|error| error.to_string())
+}
+
+/// Runs `controller elect` without `--force`, and returns its warning.
+///
+/// # Errors
+/// The election was refused, or its outcome is unknown.
+pub async fn switch_over(
+    running: &RunningNode,
+    broker: &Name,
+    id: Option<i64>,
+) -> Result<Option<String>, String> {
+    let result = running.service.controller.switch_over(&*running.brokers, broker, id, &operator()).await;
+    result.map(|(_, risk)| risk).map_err(|error| error.to_string())
 }
 
 /// Imports a group. `source` is the field of that name in `POST /api/v1/controller/import`.
@@ -131,9 +142,21 @@ pub async fn maintain(
 /// # Errors
 /// The node has no status.
 pub async fn problem(running: &RunningNode, broker: &str) -> Result<Option<String>, String> {
+    Ok(problem_with_text(running, broker).await?.map(|(code, _)| code))
+}
+
+/// Like [`problem`], with `problem.text`.
+///
+/// # Errors
+/// The node has no status.
+pub async fn problem_with_text(
+    running: &RunningNode,
+    broker: &str,
+) -> Result<Option<(String, String)>, String> {
     let query = StatusQuery { broker: Some(broker.into()), ..StatusQuery::default() };
     let groups = running.service.controller.status(&query, operator().deadline).await;
-    Ok(groups.map_err(|error| error.to_string())?.pop().and_then(|group| Some(group.problem?.code)))
+    let problem = groups.map_err(|error| error.to_string())?.pop().and_then(|group| group.problem);
+    Ok(problem.map(|problem| (problem.code, problem.text)))
 }
 
 fn operator() -> Caller<'static> {

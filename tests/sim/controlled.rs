@@ -1,13 +1,14 @@
 //! Simulated brokers in controller mode, called replicas as in the controller.
 //!
 //! - `state`, `store`, `sets`, `topics`: what a replica knows and stores.
-//! - `sends`, `replication`: how messages are accepted, copied and acknowledged.
+//! - `sends`, `buffer`, `replication`: how messages are accepted, committed, copied and acknowledged.
 //! - `migration`: groups that come from another controller.
 //! - `replacement`: replicas that return with a new id.
 //! - `link`, `protocol`: its connections to the nodes, and its requests to the controller.
 //! - `questions`: its answers to the controller.
 //! - `faults`: what happens to replicas during the fault phase.
 
+mod buffer;
 mod faults;
 mod link;
 mod migration;
@@ -29,6 +30,7 @@ use crate::dice::Dice;
 use crate::host::{Clock, Host, Moment};
 use crate::network::{HostId, Network};
 use crate::record::Record;
+use crate::world::World;
 use raft::NodeId;
 use raft_namesrv::test_kit::wire::RemotingCommand;
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,6 +77,21 @@ struct Settings {
     in_sync_replicas: usize,
     /// Registrations have `stateVersion` 0, as with a RocksDB store.
     hides_epoch: bool,
+    /// `transientStorePoolEnable`.
+    buffers_log: bool,
+    /// `enableSlaveActingMaster`.
+    may_act_as_master: bool,
+    /// `forceRegister=false`.
+    asks_before_registering: bool,
+}
+
+/// The settings that decide how a master is stopped for a switchover.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Profile {
+    Defaults,
+    Buffered,
+    Acting,
+    AllAck,
 }
 
 /// A notice (code 1008) as a node issued it.
@@ -91,6 +108,7 @@ pub(crate) struct Groups {
     pub(crate) replicas: Vec<Replica>,
     pub(crate) timeout: Duration,
     lost_notices_percent: u64,
+    is_imported: bool,
     next_replication: Moment,
 }
 
@@ -128,15 +146,48 @@ impl Groups {
         let mut dice = Dice::of(seed, "groups", 0);
         let sizes: &[usize] = dice.pick(&[&[2][..], &[3], &[3], &[2, 3]]).unwrap();
         let sizes = if has_controller(seed) { sizes } else { &[] };
-        let names: Vec<Name> = (0..sizes.len()).map(|number| format!("g{number}").into()).collect();
         let timeout = dice.ms(TIMEOUT_MS.0, TIMEOUT_MS.1);
-        let settings = Settings {
+        let mut settings = Settings {
             release: dice.pick(&[Release::V533, Release::V551]).unwrap(),
             awaits_whole_set: dice.chance(85),
             min_in_sync: dice.pick(&[1, 1, 2]).unwrap(),
             in_sync_replicas: dice.pick(&[1, 2]).unwrap(),
             hides_epoch: dice.chance(20),
+            ..Settings::default()
         };
+        let mut rare = Dice::of(seed, "rare settings", 0);
+        settings.buffers_log = rare.chance(40) && !settings.awaits_whole_set;
+        settings.may_act_as_master = rare.chance(20);
+        settings.asks_before_registering = rare.chance(25);
+        let lost_notices_percent = dice.pick(&[0, 0, 30, 90, 100]).unwrap();
+        let is_imported = dice.chance(25);
+        let groups = Self::of(seed, sizes, (settings, timeout), clock, network, record);
+        Self { dice, lost_notices_percent, is_imported, ..groups }
+    }
+
+    /// Returns one new group, whose notices all arrive.
+    pub(crate) fn one(seed: u64, size: usize, profile: Profile, world: &World) -> Self {
+        let settings = Settings {
+            awaits_whole_set: profile == Profile::AllAck,
+            buffers_log: profile == Profile::Buffered,
+            may_act_as_master: profile == Profile::Acting,
+            min_in_sync: 1,
+            in_sync_replicas: 1,
+            ..Settings::default()
+        };
+        let timeout = Duration::from_millis(TIMEOUT_MS.1);
+        Self::of(seed, &[size], (settings, timeout), world.outside.clock, &world.network, &world.record)
+    }
+
+    fn of(
+        seed: u64,
+        sizes: &[usize],
+        (settings, timeout): (Settings, Duration),
+        clock: Clock,
+        network: &Arc<Network>,
+        record: &Arc<Record>,
+    ) -> Self {
+        let names: Vec<Name> = (0..sizes.len()).map(|number| format!("g{number}").into()).collect();
         record.lock().log(Moment::ZERO, || format!("the groups {names:?} have {settings:?}"));
         let replica = |(group, host_id): (&Name, HostId)| {
             let shared = Shared {
@@ -154,8 +205,8 @@ impl Groups {
         let members = names.iter().zip(sizes).flat_map(|(name, size)| std::iter::repeat_n(name, *size));
         let replicas: Vec<_> = members.zip(FIRST_HOST_ID..).map(replica).collect();
         record.lock().replicas = replicas.iter().map(|replica| Arc::downgrade(&replica.shared)).collect();
-        let lost_notices_percent = dice.pick(&[0, 0, 30, 90, 100]).unwrap();
-        Self { dice, names, replicas, timeout, lost_notices_percent, next_replication: Moment::ZERO }
+        let (dice, next_replication) = (Dice::of(seed, "groups", 0), Moment::ZERO);
+        Self { dice, names, replicas, timeout, lost_notices_percent: 0, is_imported: false, next_replication }
     }
 
     /// Returns the replicas that have not been replaced.
@@ -301,6 +352,7 @@ impl Replica {
         }
         self.tasks.drain(..).for_each(|task| task.abort());
         self.inbox.clear();
+        self.state().lose_buffer();
         self.state().process = state::Process::default();
         self.state().has_vanished |= !closes_connections;
         self.shared.record.lock().healthy.failed(&self.shared.address);

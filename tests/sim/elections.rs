@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use storage::RouteInfo;
 use storage::command::Name;
 use storage::controller::{ControlledGroup, ElectionReason, GroupChange, GroupPhase, Replica};
+use storage::directives::Directive;
 use storage::outcome::Event;
 
 #[derive(Default)]
@@ -96,7 +97,14 @@ impl Observations {
                 GroupChange::FenceConfirmed { .. } => self.occurred("confirmed fence"),
                 GroupChange::Imported { .. } => self.occurred("import"),
                 GroupChange::MasterElected(election) if election.is_unclean => {
-                    self.occurred("unclean election")
+                    self.occurred("unclean election");
+                    // A group whose settings are unknown counts as a default one, which does not wait for such a log.
+                    let mut directives = self.elections.directives.0.iter();
+                    if self.unanswered_questions > 0
+                        && directives.any(|(name, it)| name == broker && matches!(it, Directive::Exclude(_)))
+                    {
+                        self.in_sync.give_up_messages(broker, election.master_epoch);
+                    }
                 }
                 _ => {}
             }

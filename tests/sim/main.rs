@@ -45,6 +45,7 @@ use std::sync::{Mutex, Once};
 use std::time::{Duration, Instant};
 use storage::deliberate_bug::Bug;
 use world::distance::Distance;
+use world::switchovers::Case;
 use world::{Outcome, World};
 
 /// Number of seeds in a plain test run. CI runs more with `make sim`.
@@ -70,31 +71,40 @@ fn notice_panics() {
     });
 }
 
-/// Runs a seed on a fresh thread, so that no thread-local state carries over between seeds.
-fn run(seed: u64, verbose: bool, bug: Option<Bug>) -> Result<Outcome, String> {
+/// Runs on a fresh thread, so that no thread-local state carries over between seeds.
+fn isolated<T: Send + 'static>(
+    run: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<T, String> {
     notice_panics();
     let running = std::thread::spawn(move || {
-        if let Some(bug) = bug {
-            bug.switch_on();
-        }
-        let run = AssertUnwindSafe(|| {
-            let distance = Distance::of(seed);
-            if distance.is_some() {
-                let world = World::new(seed, Some(Distance::at_the_limit()), verbose);
-                world
-                    .run_undisturbed(seed)
-                    .map_err(|error| format!("with the default timeouts at their limit: {error}"))?;
-            }
-            World::new(seed, distance, verbose).run(seed)
-        });
-        let outcome = catch_unwind(run).ok().filter(|_| !HAS_PANICKED.get());
+        let outcome = catch_unwind(AssertUnwindSafe(run)).ok().filter(|_| !HAS_PANICKED.get());
         outcome.unwrap_or_else(|| Err("panicked; see the output above".into()))
     });
     running.join().unwrap_or_else(|_| Err("the simulation thread panicked".into()))
 }
 
-/// Runs seeds on all cores, and fails after the last if any did.
-fn run_all(seeds: impl Iterator<Item = u64> + Send, verbose: bool) -> Vec<Outcome> {
+fn run(seed: u64, verbose: bool, bug: Option<Bug>) -> Result<Outcome, String> {
+    isolated(move || {
+        if let Some(bug) = bug {
+            bug.switch_on();
+        }
+        let distance = Distance::of(seed);
+        if distance.is_some() {
+            let world = World::new(seed, Some(Distance::at_the_limit()), verbose);
+            world
+                .run_undisturbed(seed)
+                .map_err(|error| format!("with the default timeouts at their limit: {error}"))?;
+        }
+        World::new(seed, distance, verbose).run(seed)
+    })
+}
+
+/// Runs seeds on all cores. Returns the results, and the errors by seed. `arguments` select the test for `make sim`.
+fn run_each<T: Send>(
+    seeds: impl Iterator<Item = u64> + Send,
+    arguments: &str,
+    run: impl Fn(u64) -> Result<T, String> + Sync,
+) -> (Vec<T>, BTreeMap<u64, String>) {
     let seeds = Mutex::new(seeds);
     let next = || seeds.lock().unwrap().next();
     let failed = Mutex::new(BTreeMap::new());
@@ -103,10 +113,10 @@ fn run_all(seeds: impl Iterator<Item = u64> + Send, verbose: bool) -> Vec<Outcom
         for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
             scope.spawn(|| {
                 while let Some(seed) = next() {
-                    match run(seed, verbose, None) {
+                    match run(seed) {
                         Ok(outcome) => done.lock().unwrap().push(outcome),
                         Err(error) => {
-                            println!("seed {seed} failed: {error}\nreplay it with `make sim SEED={seed}`");
+                            println!("seed {seed} failed: {error}\nreplay it with `make sim SEED={seed}{arguments}`");
                             failed.lock().unwrap().insert(seed, error);
                         }
                     }
@@ -114,7 +124,12 @@ fn run_all(seeds: impl Iterator<Item = u64> + Send, verbose: bool) -> Vec<Outcom
             });
         }
     });
-    let (failed, done) = (failed.into_inner().unwrap(), done.into_inner().unwrap());
+    (done.into_inner().unwrap(), failed.into_inner().unwrap())
+}
+
+/// Fails after the last seed if any did.
+fn run_all(seeds: impl Iterator<Item = u64> + Send, verbose: bool) -> Vec<Outcome> {
+    let (done, failed) = run_each(seeds, "", |seed| run(seed, verbose, None));
     let summary = failures::summary(done.len(), &failed);
     assert!(failed.is_empty(), "{summary}; add the failed ones to tests/sim/seeds.txt with their fix");
     done
@@ -149,6 +164,20 @@ fn seeds_that_once_failed_pass() {
     let lines = include_str!("seeds.txt").lines().filter(|line| !line.starts_with('#'));
     let seeds = lines.flat_map(str::split_whitespace).map(|seed| seed.parse().unwrap());
     assert!(!run_all(seeds, false).is_empty());
+}
+
+/// `SIM_SEED` selects one case, and `SIM_FIRST` gives all cases other seeds.
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn switchover_survives_every_fault_at_every_stage() {
+    let (cases, single) = (Case::all(), env_number("SIM_SEED"));
+    let first = single.or(env_number("SIM_FIRST")).unwrap_or(0);
+    let seeds = (first..).take(if single.is_some() { 1 } else { cases.len() });
+    let (done, failed) = run_each(seeds, " SIM_ARGS='--ignored switchover'", |seed| {
+        let case = cases[usize::try_from(seed).unwrap() % cases.len()];
+        isolated(move || case.run(seed, single.is_some()))
+    });
+    assert!(failed.is_empty(), "{}", failures::summary(done.len(), &failed));
 }
 
 /// Prints what happened, and fails if it was too little.

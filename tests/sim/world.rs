@@ -14,6 +14,7 @@ mod quiet;
 mod registrations;
 pub(crate) mod restore;
 mod succession;
+pub(crate) mod switchovers;
 
 use crate::brokers::Broker;
 use crate::controlled::{Groups, has_controller};

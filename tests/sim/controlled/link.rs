@@ -10,10 +10,12 @@ use raft::NodeId;
 use raft_namesrv::test_kit::broker_requests::{BrokerHeader, TopicTable};
 use raft_namesrv::test_kit::wire::RemotingCommand;
 use raft_namesrv::test_kit::wire::codes::request as code;
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use storage::command::DataVersion;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
@@ -26,6 +28,8 @@ const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(16);
 pub(super) enum Order {
     Heartbeat,
     Register,
+    /// Asks whether it must register.
+    QueryVersion,
     Unregister,
     Close,
     Call(RemotingCommand, oneshot::Sender<RemotingCommand>),
@@ -35,6 +39,7 @@ enum Purpose {
     Call(oneshot::Sender<RemotingCommand>),
     /// With the number of role changes before it.
     Registration(u64),
+    VersionQuery,
     Unregistration,
 }
 
@@ -93,7 +98,7 @@ impl Shared {
             .with("brokerAddr", &self.address)
             .with("brokerId", &state.id.unwrap().to_string())
             .with("epoch", &state.store.last_epoch().number.to_string())
-            .with("maxOffset", &state.store.log.len().to_string())
+            .with("maxOffset", &state.max_offset().to_string())
             .with("confirmOffset", &state.store.confirmed.to_string())
             .with("heartbeatTimeoutMills", &self.timeout.as_millis().to_string())
             .oneway()
@@ -103,6 +108,16 @@ impl Shared {
         let state = self.state();
         let topics = TopicTable::new(state.topics.version, state.topics.queues(&self.group));
         self.header(&state).register(&self.ha_address(), &topics).with("enableActingMaster", "false")
+    }
+
+    fn version_query(&self) -> RemotingCommand {
+        let state = self.state();
+        let DataVersion { counter, state_version, timestamp } = state.topics.version;
+        let version = json!({"counter": counter, "stateVersion": state_version, "timestamp": timestamp});
+        self.request(code::QUERY_DATA_VERSION)
+            .with("brokerAddr", &self.address)
+            .with("brokerId", &self.header(&state).id.to_string())
+            .with_body(version.to_string())
     }
 
     fn header(&self, state: &State) -> BrokerHeader {
@@ -152,7 +167,8 @@ impl Link<'_> {
         }
         self.send(Order::Heartbeat).await?;
         if now >= self.next_registration {
-            self.send(Order::Register).await?;
+            let asks = self.replica.state().settings.asks_before_registering;
+            self.send(if asks { Order::QueryVersion } else { Order::Register }).await?;
         }
         Ok(())
     }
@@ -162,7 +178,9 @@ impl Link<'_> {
         let (mut request, limit, purpose) = match order {
             Order::Close => return Err(io::ErrorKind::ConnectionReset.into()),
             Order::Heartbeat if !self.replica.uses_controller() => return Ok(()),
-            Order::Register if self.replica.state().process.is_stopping => return Ok(()),
+            Order::Register | Order::QueryVersion if self.replica.state().process.is_stopping => {
+                return Ok(());
+            }
             Order::Register if self.is_registering() => {
                 self.has_waiting_registration = true;
                 return Ok(());
@@ -175,6 +193,10 @@ impl Link<'_> {
                     REGISTRATION_TIMEOUT,
                     Purpose::Registration(self.replica.state().role_changes),
                 )
+            }
+            Order::QueryVersion => {
+                self.next_registration = now + REGISTRATION_INTERVAL;
+                (self.replica.version_query(), REGISTRATION_TIMEOUT, Purpose::VersionQuery)
             }
             Order::Call(request, caller) => (request, REQUEST_TIMEOUT, Purpose::Call(caller)),
             Order::Unregister => (
@@ -203,6 +225,9 @@ impl Link<'_> {
                 if let Some(address) = response.field("haServerAddr") {
                     state.process.source = Some(address.to_owned());
                 }
+            }
+            Some((_, Purpose::VersionQuery)) if response.field("changed") != Some("false") => {
+                state.order_all(|| Order::Register);
             }
             _ => {}
         }

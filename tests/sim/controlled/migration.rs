@@ -7,8 +7,8 @@ use storage::command::Name;
 
 impl Groups {
     /// In some runs, gives the replicas that have just started their roles. Returns what there is to import.
-    pub(crate) fn inherit(&mut self) -> Vec<(Name, Value)> {
-        if !self.dice.chance(25) {
+    pub(crate) fn inherit(&self) -> Vec<(Name, Value)> {
+        if !self.is_imported {
             return Vec::new();
         }
         self.names.iter().map(|group| (group.clone(), self.inherit_group(group))).collect()

@@ -32,14 +32,17 @@ pub(crate) struct Questions {
 
 impl Questions {
     pub(crate) fn new(port: SimPort, record: &Arc<Record>, seed: u64) -> Self {
-        let are_refused = Dice::of(seed, "refused questions", 0).chance(25);
         Self {
             record: Arc::clone(record),
             dice: Mutex::new(Dice::of(seed, "questions", port.host_id)),
             port,
-            are_refused,
+            are_refused: Self::are_refused(seed),
             told: Mutex::default(),
         }
+    }
+
+    pub(crate) fn are_refused(seed: u64) -> bool {
+        Dice::of(seed, "refused questions", 0).chance(25)
     }
 
     async fn reach(&self, address: &str) -> Option<Arc<Shared>> {
@@ -120,16 +123,19 @@ impl State {
     }
 
     fn answer(&self, code: i32) -> String {
-        let Settings { awaits_whole_set, min_in_sync, in_sync_replicas, .. } = self.settings;
+        let Settings {
+            awaits_whole_set, min_in_sync, in_sync_replicas, buffers_log, may_act_as_master, ..
+        } = self.settings;
         let slaves = self.process.sets.local.len().saturating_sub(1);
         match code {
             21 => json!({"topicConfigTable": {}}).to_string(),
             GET_BROKER_CONFIG => format!(
-                "allAckInSyncStateSet={awaits_whole_set}\nminInSyncReplicas={min_in_sync}\ninSyncReplicas={in_sync_replicas}\nbrokerRole={}\n",
+                "allAckInSyncStateSet={awaits_whole_set}\nminInSyncReplicas={min_in_sync}\ninSyncReplicas={in_sync_replicas}\nbrokerRole={}\n\
+                 transientStorePoolEnable={buffers_log}\nenableSlaveActingMaster={may_act_as_master}\n",
                 if self.is_master() { "SYNC_MASTER" } else { "SLAVE" }
             ),
             907 => json!({"master": self.is_master(), "inSyncSlaveNums": slaves}).to_string(),
-            1007 => json!({"maxOffset": self.store.log.len()}).to_string(),
+            1007 => json!({"maxOffset": self.max_offset()}).to_string(),
             _ => panic!("a replica has no answer to code {code}"),
         }
     }

@@ -55,6 +55,7 @@ impl Groups {
         }
         for replica in self.replicas.iter().filter(|replica| replica.state().is_responsive()) {
             let mut state = replica.state();
+            state.commit_if_due(now);
             state.finish_role_change(now);
             let reporters = state.receive_reports(now);
             let messages = state.acknowledge(now);
@@ -128,7 +129,8 @@ impl Groups {
         let replica = &self.replicas[index];
         let source = {
             let mut state = replica.state();
-            if !state.is_slave() || state.process.upstream.is_some() || now < state.process.next_dial {
+            let is_ready = state.is_slave() && !state.process.buffer.delays_registration;
+            if !is_ready || state.process.upstream.is_some() || now < state.process.next_dial {
                 return;
             }
             state.process.next_dial = now + self.dice.ms(200, 1_500);
@@ -138,6 +140,11 @@ impl Groups {
         let Some(peer) = peer.filter(|peer| *peer != index && self.can_talk(now, index, *peer)) else {
             return;
         };
+        // Its master has left id 0 in the routes.
+        if replica.state().settings.may_act_as_master && self.replicas[peer].state().has_stepped_down() {
+            replica.state().process.source = None;
+            return;
+        }
         let has_misfiled =
             self.members(&replica.shared.group).any(|member| member.state().store.has_misfiled);
         let (mut slave, mut master) = (replica.state(), self.replicas[peer].state());
@@ -199,14 +206,14 @@ impl State {
 
     /// Copying starts with the slave's first report, and a batch stays within one epoch.
     fn transfer(&mut self, now: Moment, slave: &mut Self, dice: &mut Dice) {
-        let (id, store) = (slave.id.unwrap(), &self.store);
+        let (id, store, end) = (slave.id.unwrap(), &self.store, self.max_offset());
         let Some(link) = self.process.slaves.get_mut(&id).filter(|link| link.reported.is_some()) else {
             return;
         };
         if link.is_undercut {
             slave.store.flaw = Some(Loss::DeposedSource);
         }
-        let unsent = store.log.get(link.position..).unwrap_or_default();
+        let unsent = store.log.get(link.position..end).unwrap_or_default();
         let batch = usize::try_from(dice.within(0, 5).pow(3)).unwrap().min(unsent.len());
         if let Some(epoch) =
             store.epochs.iter().rfind(|epoch| epoch.start <= link.position).filter(|_| batch > 0)
@@ -222,9 +229,9 @@ impl State {
             }
             slave.store.log.extend(&unsent[..batch.min(store.end_of(*epoch) - link.position)]);
             slave.store.confirmed = store.confirmed.min(slave.store.log.len());
-            (link.position, link.target) = (slave.store.log.len(), store.log.len());
+            (link.position, link.target) = (slave.store.log.len(), end);
         }
-        if link.position >= store.log.len() {
+        if link.position >= end {
             self.process.caught_up.insert(id, now);
         }
         let delay = if dice.chance(5) { dice.ms(100, 600) } else { Duration::ZERO };

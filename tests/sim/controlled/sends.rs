@@ -34,7 +34,7 @@ impl State {
         self.process.sets.queue.clear();
     }
 
-    pub(super) fn accept(&mut self, now: Moment, content: u64) {
+    pub(crate) fn accept(&mut self, now: Moment, content: u64) {
         let sets = &self.process.sets;
         if self.is_running()
             && self.is_master()
@@ -46,6 +46,7 @@ impl State {
                 (is_reported && offset < self.store.last_epoch().start).then_some(Loss::ReportedInAdvance);
             let message = Message { offset, content, epoch: self.master_epoch(), risk };
             self.store.log.push(content);
+            self.process.buffer.messages += usize::from(self.settings.buffers_log);
             self.process.sends.push(Send { message, deadline: now + SEND_TIMEOUT });
         }
     }
@@ -70,7 +71,7 @@ impl State {
         if self.is_master() {
             let is_alone = self.process.sets.local.len() == 1 || !self.settings.awaits_whole_set;
             self.store.confirmed =
-                if is_alone { self.store.log.len() } else { lowest.unwrap_or(self.store.confirmed) };
+                if is_alone { self.max_offset() } else { lowest.unwrap_or(self.store.confirmed) };
         }
         let risk = self.risk();
         self.process.sends.retain(|send| now < send.deadline);

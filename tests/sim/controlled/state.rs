@@ -1,6 +1,7 @@
 //! What a replica knows, and how it changes its role.
 
 use super::Settings;
+use super::buffer::Buffer;
 use super::link::Order;
 use super::replication::{Downstream, Upstream};
 use super::sends::Send;
@@ -104,6 +105,7 @@ pub(super) struct Process {
     /// When each slave had last been sent the whole log.
     pub(super) caught_up: BTreeMap<i64, Moment>,
     pub(super) sends: Vec<Send>,
+    pub(super) buffer: Buffer,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -133,6 +135,11 @@ impl State {
 
     pub(super) fn is_slave(&self) -> bool {
         self.has_role() && !self.is_master() && self.process.next_role.is_none()
+    }
+
+    /// Whether it follows the master that does not exist.
+    pub(crate) fn has_stepped_down(&self) -> bool {
+        self.process.role.is_some_and(|role| role.master < 0)
     }
 
     pub(crate) fn master_epoch(&self) -> i32 {
@@ -200,6 +207,13 @@ impl State {
     pub(super) fn change_role(&mut self, now: Moment, view: &View) -> bool {
         let is_news = view.master_epoch > self.master_epoch() && self.process.next_role.is_none();
         let Some(master) = view.master.filter(|_| is_news) else { return false };
+        if self.is_master() && view.master != self.id {
+            // Only a master calls its whole log confirmed.
+            let copied = self.process.slaves.values().filter_map(|link| link.reported).min();
+            self.store.confirmed = self.store.confirmed.min(copied.unwrap_or(usize::MAX));
+        } else {
+            self.commit(now);
+        }
         if self.process.role.is_none_or(|role| role.master != master) {
             self.close_links();
         }
@@ -223,7 +237,10 @@ impl State {
         if let Some(role) = self.process.next_role.take_if(|role| is_ready || Some(role.master) != self.id) {
             self.process.role = Some(role);
             self.role_changes += 1;
-            self.advance_version(now);
+            self.process.buffer.delays_registration = self.process.buffer.messages > 0;
+            if !self.process.buffer.delays_registration {
+                self.advance_version(now);
+            }
         }
     }
 }

@@ -72,6 +72,11 @@ impl InSync {
         Ok(())
     }
 
+    /// Excuses the loss of the messages before this epoch, as after a forced election.
+    pub(crate) fn give_up_messages(&mut self, group: &Name, master_epoch: i32) {
+        self.forced.insert(group.clone(), master_epoch);
+    }
+
     fn follow_fence(&mut self, group: &Name, before: &ControlledGroup, change: &GroupChange) {
         match change {
             GroupChange::FenceStarted { id } => _ = self.fences.insert(group.clone(), *id),
@@ -81,7 +86,12 @@ impl InSync {
             GroupChange::MasterElected(won) => {
                 let is_planned =
                     self.fences.remove(group) == Some(won.id) && won.reason == ElectionReason::Designated;
-                if is_planned && !self.designated.contains(&(group.clone(), won.id)) {
+                // An operator can also elect once the master that has stepped down is gone.
+                let is_gone = |leaver| {
+                    before.notes.restarted.contains(&leaver) || won.candidates.iter().all(|c| c.id != leaver)
+                };
+                let is_abandoned = before.master.is_none() && before.former_master.is_some_and(is_gone);
+                if is_planned && !is_abandoned && !self.designated.contains(&(group.clone(), won.id)) {
                     self.fenced.insert((group.clone(), before.master_epoch));
                     if before.master.is_none() {
                         self.stepped_down.insert(group.clone(), before.master_epoch - 1);

@@ -2,7 +2,7 @@
 
 use crate::util::{paths, text};
 use std::path::{Path, PathBuf};
-use storage::settings::Settings;
+use storage::settings::{Form, ReplicatedSetting};
 
 /// A value, with a warning if the input is ambiguous or Java would interpret it differently.
 pub(crate) type Parsed<T> = (T, Option<String>);
@@ -63,19 +63,18 @@ fn free_form_warning(key: &str, text: &str) -> Option<String> {
 /// # Errors
 /// The value is invalid, or `key` is not a replicated setting. A node itself rejects neither, as in Java.
 pub(crate) fn parse_replicated(key: &str, text: &str) -> Result<Parsed<String>, String> {
-    let Some(default) = Settings::default().properties().remove(key) else {
+    let Some(&ReplicatedSetting { form, .. }) = ReplicatedSetting::named(key) else {
         return Err(format!("{key} is not a cluster setting (`raft-namesrv docs settings` lists them)"));
     };
-    let (syntax, expected) = match default.as_str() {
-        "true" | "false" => (Syntax::Boolean, "true or false"),
-        number if number.parse::<i64>().is_ok() => (Syntax::Strict, "a number in the allowed range"),
-        _ => (Syntax::FreeForm, "valid"),
+    let (syntax, expected) = match form {
+        Form::Boolean => (Syntax::Boolean, "true or false"),
+        Form::Integer | Form::Seconds | Form::Long => (Syntax::Strict, "a number in the allowed range"),
+        Form::Text => (Syntax::FreeForm, "valid"),
     };
     parse(key, text, syntax, |normalized| {
-        let number = normalized.parse::<i64>().ok().filter(|_| syntax == Syntax::Strict);
-        let normalized = number.map_or_else(|| normalized.to_owned(), |number| number.to_string());
-        let (settings, _) = Settings::default().updated(&[(key.into(), normalized.as_str().into())]);
-        let stored = settings.properties().remove(key).filter(|stored| *stored == normalized);
+        // Java would read any other word as false.
+        let stored =
+            form.canonical(normalized).filter(|stored| form != Form::Boolean || stored == normalized);
         stored.ok_or_else(|| format!("{key}={text} is not {expected}"))
     })
 }

@@ -14,8 +14,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
+use storage::RouteInfo;
 use storage::settings::replicated_settings;
-use storage::{RouteInfo, Settings};
 use tokio::time::Instant;
 
 /// Timeout for the members' responses.
@@ -92,10 +92,10 @@ pub(super) async fn ask_all(running: &RunningNode, lookup: &Lookup, deadline: In
 
 /// The replicated settings that have an effect, and the node settings that code 319 reports to any client.
 fn settings(table: &RouteInfo, own: &NodeSettings) -> Value {
-    let (now, defaults) = (table.settings().properties(), Settings::default().properties());
+    let now = table.settings().properties();
     let cluster = replicated_settings().map(|setting| {
         let name = setting.name;
-        json!({"name": name, "value": now.get(name), "default": defaults.get(name), "help": setting.help})
+        json!({"name": name, "value": now.get(name), "default": setting.default, "help": setting.help})
     });
     let set = own.shown.iter().filter(|(_, value)| !value.is_empty());
     let node = set.map(|(name, value)| json!({"name": name, "value": value}));

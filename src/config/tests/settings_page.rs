@@ -72,10 +72,15 @@ fn cluster_settings(page: &mut String) {
     page.push_str("\n## Settings of the cluster\n\n");
     page.push_str(&row(&["key", "default", "values", "what it does"]));
     page.push_str(&row(&["---", "---", "---", "---"]));
-    let defaults = Settings::default().properties();
     for setting in replicated_settings() {
         let key = code(setting.name);
-        page.push_str(&row(&[&key, &code(&defaults[setting.name]), setting.form, setting.help]));
+        let form = match setting.form {
+            storage::settings::Form::Boolean => "true or false",
+            storage::settings::Form::Seconds => "a number, seconds",
+            storage::settings::Form::Integer | storage::settings::Form::Long => "a number",
+            storage::settings::Form::Text => "text",
+        };
+        page.push_str(&row(&[&key, &code(setting.default), form, setting.help.unwrap()]));
     }
 }
 

@@ -89,8 +89,12 @@ pub(super) fn assert_all_work(former: &str, node: &Node, knows_the_version: bool
 fn succeed(former: &str, dir: &Path, line: &str) -> String {
     let mut stdout = String::new();
     until(&format!("`{line}` of the former release succeeds"), || {
-        let output = command_for(former).current_dir(dir).args(line.split(' ')).output().unwrap();
-        eprint!("{}", String::from_utf8_lossy(&output.stderr));
+        let output = command_for(former)
+            .current_dir(dir)
+            .args(line.split(' '))
+            .stderr(Stdio::inherit())
+            .output()
+            .unwrap();
         stdout = String::from_utf8(output.stdout).unwrap();
         output.status.success()
     });

@@ -4,7 +4,7 @@
 # THIRD-PARTY-NOTICES beside it, or the image lacks them.
 ARG BINARY_FROM=build
 
-FROM rust:1.95.0-slim-bookworm AS build
+FROM rust:1.100.1-slim-bookworm AS build
 WORKDIR /src
 COPY scripts/image-build.sh scripts/install-build-deps.sh scripts/
 ARG SKIP_MEMORY_CHECK

@@ -17,8 +17,8 @@ command -v qemu-aarch64-static >/dev/null || die "qemu is missing; run scripts/i
 test_binary
 cd "$repository"
 if [ -z "$ARM64_BINARY" ]; then
-  CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc scripts/cross.sh cargo build --locked --target aarch64-unknown-linux-gnu
-  ARM64_BINARY=$(realpath "${CARGO_TARGET_DIR:-target}/cross/aarch64-unknown-linux-gnu/debug/raft-namesrv")
+  CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc cargo build --locked --target aarch64-unknown-linux-gnu
+  ARM64_BINARY=$(realpath "${CARGO_TARGET_DIR:-target}/aarch64-unknown-linux-gnu/debug/raft-namesrv")
 fi
 export ARM64_BINARY
 . tests/environments/test-cluster.sh

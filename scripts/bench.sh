@@ -25,7 +25,7 @@
 #   --before   another build to measure; the comparison is printed and not saved
 # BIN names the server's binary (default: the release build). BARE_BIN and COMMITS_BIN name builds of
 # benches/bare.rs and benches/commits.rs (default: `cargo bench` builds them).
-# Needs JDK 17, Maven and Python 3, and for outage and idle an etcd, which ETCD may name. Keep the machine otherwise idle.
+# Needs JDK 25, Maven 3.10 and Python 3.15, and for outage and idle an etcd, which ETCD may name. Keep the machine otherwise idle.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 

@@ -19,7 +19,7 @@
 #            choice of faults, but not their exact timing
 # --profile  the brokers' settings for replication and flushing in the mix: the manual's, or RocketMQ's defaults
 # --keep     leave the working folder, with all logs
-# Needs JDK 17 and Maven (scripts/install-build-deps.sh interop). BIN names the server's binary (default: the release
+# Needs JDK 25, Maven 3.10 and scripts/install-build-deps.sh interop. BIN names the server's binary (default: the release
 # build). The last line is 'N passed, N failed'; the exit code is 1 if any failed, or an acknowledged message was lost.
 # --mix allows the losses that were reported, or that the manual lists; with the defaults, only those beyond a winner's log.
 set -euo pipefail

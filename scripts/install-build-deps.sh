@@ -2,13 +2,14 @@
 # Installs with apt what a part of this project needs from the system, and nothing that is there already.
 #   scripts/install-build-deps.sh GROUP...
 # Groups: build       a C compiler, linker and make, for cargo build (the image's builder stage and CI)
-#         lint        shellcheck; ruff and mypy (by pip), for scripts/lint.sh (which also needs Node.js 20 or later)
+#         lint        shellcheck; ruff and mypy (by pip), for scripts/lint.sh
 #         dist        Zig and cargo-zigbuild (by pip), for scripts/portable.sh
-#         arm64       a C compiler for arm64, qemu and jq, for scripts/arm64-test.sh
+#         arm64       Rust's library (by rustup) and a C compiler for arm64, qemu and jq, for scripts/arm64-test.sh
+#         macos       Rust's library for macOS (by rustup), for scripts/macos-test.sh
 #         old-glibc   glibc 2.17 (conda-forge, by micromamba), for scripts/install-test.sh
 #         monitoring  Prometheus, promtool, curl and jq, for scripts/monitoring-test.sh
-#         page        Chromium and a font, for scripts/page-test.sh (which also needs Node.js 20 or later)
-#         interop     JDK 17, Maven, Go, Python 3, OpenSSL, ip, socat, jq, HAProxy, nft, for scripts/interop.sh and the other scripts that run RocketMQ
+#         page        Chromium and a font, for scripts/page-test.sh
+#         interop     OpenSSL, ip, socat, jq, HAProxy, nft, for scripts/interop.sh and the other scripts that run RocketMQ
 #         containers  dockerd, debootstrap, for scripts/compose-test.sh
 #         compose     BusyBox; Compose 2 (conda-forge, by micromamba), for scripts/compose-test.sh
 #         kubernetes  etcd, CNI plugins; Kubernetes, Helm, CoreDNS (conda-forge, by micromamba), for scripts/kubernetes-test.sh
@@ -19,6 +20,7 @@
 #         dead-host   ip and network namespaces, for scripts/dead-host-test.sh
 #         power-cut   mkfs.ext4 and loop devices, for scripts/power-cut.sh
 # Needs root only when something is missing. Rust itself comes from rustup (rust-toolchain.toml names the version).
+# It installs no other language, since apt has older releases than CONTRIBUTING.md asks for.
 set -euo pipefail
 
 usage() { sed -n '2,/^set /p' "$0" | sed -n 's/^# \{0,1\}//p'; }
@@ -34,6 +36,16 @@ need() {
   PATH="$PATH:/usr/sbin:/sbin" command -v "$command" >/dev/null || missing+=("$@")
 }
 
+# from_pip GROUP COMMAND PACKAGE...: installs the packages into the group's folder, unless the command is there.
+from_pip() {
+  [ ! -x "$cache/$1/bin/$2" ] || return 0
+  python3 -m venv "$cache/$1"
+  "$cache/$1/bin/pip" install --quiet --disable-pip-version-check "${@:3}"
+}
+
+# rust_target TARGET: in the checkout, so that rustup adds it to the toolchain of rust-toolchain.toml.
+rust_target() { (cd "$(dirname "$0")" && rustup --quiet target add "$1"); }
+
 [ $# -gt 0 ] || { usage >&2; exit 2; }
 for group in "$@"; do
   case "$group" in
@@ -44,15 +56,16 @@ for group in "$@"; do
       ;;
     lint)
       need shellcheck shellcheck
-      need go golang-go
-      python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
+      from_pip lint mypy ruff==0.17.8 mypy==2.5.0
       ;;
-    dist) python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv) ;;
+    dist) from_pip dist cargo-zigbuild ziglang==0.17.1 cargo-zigbuild==0.25.1 ;;
     arm64)
+      rust_target aarch64-unknown-linux-gnu
       need aarch64-linux-gnu-gcc gcc-aarch64-linux-gnu libc6-dev-arm64-cross
       need qemu-aarch64-static qemu-user-static
       need jq jq
       ;;
+    macos) rust_target aarch64-apple-darwin ;;
     old-glibc)
       [ -d "$cache/old-glibc" ] || micromamba create --quiet --yes --prefix "$cache/old-glibc" --channel conda-forge sysroot_linux-64=2.17
       ;;
@@ -64,10 +77,6 @@ for group in "$@"; do
       ;;
     page) need chromium chromium fonts-dejavu-core ;;
     interop)
-      need javac openjdk-17-jdk-headless
-      need mvn maven
-      need go golang-go
-      need python3 python3
       need openssl openssl
       need ip iproute2
       need unshare util-linux
@@ -113,7 +122,7 @@ for group in "$@"; do
       ;;
     fuzz)
       need c++ g++
-      [ -x "$cache/fuzz/bin/cargo-fuzz" ] || cargo install --quiet --locked --debug --root "$cache/fuzz" --version 0.13.1 cargo-fuzz
+      [ -x "$cache/fuzz/bin/cargo-fuzz" ] || cargo install --quiet --locked --debug --root "$cache/fuzz" --version 0.13.2 cargo-fuzz
       ;;
     shells)
       need dash dash
@@ -141,14 +150,4 @@ if [ ${#missing[@]} -gt 0 ]; then
   flock 9
   apt-get update -qq
   apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null 9<&-
-fi
-
-# After apt, which may have brought Python.
-if [[ " $* " == *' lint '* ]] && [ ! -x "$cache/lint/bin/mypy" ]; then
-  python3 -m venv "$cache/lint"
-  "$cache/lint/bin/pip" install --quiet --disable-pip-version-check ruff==0.17.8 mypy==2.5.0
-fi
-if [[ " $* " == *' dist '* ]] && [ ! -x "$cache/dist/bin/cargo-zigbuild" ]; then
-  python3 -m venv "$cache/dist"
-  "$cache/dist/bin/pip" install --quiet --disable-pip-version-check ziglang==0.14.1 cargo-zigbuild==0.24.1
 fi

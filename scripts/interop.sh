@@ -15,7 +15,7 @@
 # --frozen      instead: masters pause under clients of these nameservers and of Java's; prints what that costs each side
 # --pauses      the lengths of those pauses, in seconds; each is repeated ROUNDS times
 # --keep        leave the working folder, with all logs
-# Needs JDK 17, Maven and Go (scripts/install-build-deps.sh interop). BIN names the server's binary (default: the
+# Needs JDK 25, Maven 3.10, Go 1.27 and scripts/install-build-deps.sh interop. BIN names the server's binary (default: the
 # release build). The last line is 'N passed, N failed'; the exit code is 1 if any failed.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"

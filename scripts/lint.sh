@@ -5,7 +5,7 @@
 # python      ruff; mypy outside tests/
 # javascript  eslint; tsc outside tests/, with the types of the OpenAPI document
 # go          go vet
-# The files in scripts/lint/exempt.txt are not checked. Needs scripts/install-build-deps.sh lint, and Node.js 20 or later.
+# The files in scripts/lint/exempt.txt are not checked. Needs scripts/install-build-deps.sh lint, and Python 3.15, Node.js 26 and Go 1.27.
 # The last line is 'N passed, N failed'; the exit code is 1 if any failed.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
@@ -19,7 +19,8 @@ for language in "$@"; do
 done
 [ $# -gt 0 ] || set -- shell python javascript go
 cd "$repository"
-PATH=$PATH:$cache/lint/bin:$repository/scripts/lint/node_modules/.bin
+# openapi-typescript calls the API of TypeScript 5, so the checker is installed under another name.
+PATH=$cache/lint/bin:$repository/scripts/lint/node_modules/typescript-native/bin:$repository/scripts/lint/node_modules/.bin:$PATH
 
 # files PATHSPEC...: tracked and new files that are not exempt.
 files() {
@@ -50,7 +51,7 @@ for language in "$@"; do
   case "$language" in
     shell) lint "$(files '*.sh' .ci/run scripts/mqnamesrv)" shellcheck -x ;;
     python)
-      lint "$(files '*.py')" ruff check --no-cache
+      lint "$(files '*.py')" ruff check --no-cache --target-version py315
       lint "$(files '*.py' ':!tests/')" mypy --strict --allow-untyped-calls --follow-imports=silent --cache-dir=/dev/null
       ;;
     javascript)

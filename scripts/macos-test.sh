@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests on Linux what can be known about macOS without a Mac (scripts/install-build-deps.sh dist dead-host).
+# Tests on Linux what can be known about macOS without a Mac (scripts/install-build-deps.sh dist macos dead-host).
 #   scripts/macos-test.sh check    the workspace and its tests compile for macOS without a warning; nothing is linked
 #   scripts/macos-test.sh rules    `dev`, `chaos` and the embedding tests run with one loopback address and 256 open files (as root)
 # BIN names the binary for `dev` and `chaos` (default: the debug build). The last line is 'N passed, N failed'.
@@ -9,7 +9,7 @@ set -euo pipefail
 # Cargo repeats the warnings of crates that it need not check again.
 compiles_without_a_warning() {
   local output status=0
-  output=$(scripts/cross.sh cargo-zigbuild check --workspace --all-targets --locked --target aarch64-apple-darwin --color never 2>&1) || status=$?
+  output=$(PATH=$cache/dist/bin:$PATH cargo-zigbuild check --workspace --all-targets --locked --target aarch64-apple-darwin --color never 2>&1) || status=$?
   echo "$output"
   ! grep -A 8 '^warning' <<<"$output" && return "$status"
 }

@@ -4,7 +4,7 @@
 #   scripts/migration-test.sh [--release 5.5.0|5.5.1|5.3.3] [--keep]
 # --release  which RocketMQ is started
 # --keep     leave the working folder, with all logs
-# Needs JDK 17 and Maven (scripts/install-build-deps.sh interop). BIN names the server's binary (default: the release
+# Needs JDK 25, Maven 3.10 and scripts/install-build-deps.sh interop. BIN names the server's binary (default: the release
 # build). The last line is 'N passed, N failed'; the exit code is 1 if any failed.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"

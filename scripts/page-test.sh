@@ -2,7 +2,7 @@
 # Tests the page in headless Chromium against three nodes: all views, both themes, a phone, the keyboard, the rules of
 # accessibility, a large fleet, and brokers and nodes that lag or die.
 #   scripts/page-test.sh [--help]
-# Needs Node.js 20 or later with npm, and: scripts/install-build-deps.sh page. Environment: BIN, the server's binary
+# Needs Node.js 26 with npm, and: scripts/install-build-deps.sh page. Environment: BIN, the server's binary
 # (default: the release build); CHROMIUM (default: chromium on the PATH); SCREENSHOTS, their folder (target/screenshots).
 # The last line is 'N passed, N failed'; the exit code is 1 if any failed, and then data and logs stay.
 set -euo pipefail

@@ -7,7 +7,7 @@
 # --faults   as for `raft-namesrv chaos` (default: mix). With pause,partition no node restarts, so a slow leak adds up
 # --release  which RocketMQ is started
 # --keep     leave the working folder, with the history, the report, the samples and all logs; a failure always does
-# Needs JDK 17 and Maven (scripts/install-build-deps.sh interop). BIN names the server's binary (default: the release
+# Needs JDK 25, Maven 3.10 and scripts/install-build-deps.sh interop. BIN names the server's binary (default: the release
 # build). The last line is 'N passed, N failed'; the exit code is 1 if any failed.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"

@@ -31,7 +31,9 @@ build() {
   git rev-parse --quiet --verify "$1" >/dev/null || die "this clone does not have $1: fetch its history"
   mkdir "$work/$2.src"
   git archive "$1" | tar -xm -C "$work/$2.src"
-  # Under a version of its own it shares the built dependencies, and cargo takes none of its crates for those of this tree.
+  # Otherwise rustup would have to install that revision's Rust.
+  cp rust-toolchain.toml "$work/$2.src"
+  # Under a version of its own it shares the unchanged dependencies, and cargo takes none of its crates for those of this tree.
   sed -i "s/^\(version = \"[^\"]*\)\"/\1-$2\"/" "$work/$2.src/Cargo.toml"
   (cd "$work/$2.src" && cargo test --workspace --test processes --no-run --target-dir "$target")
   cp "$target/debug/raft-namesrv" "$work/$2"

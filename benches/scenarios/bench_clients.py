@@ -36,8 +36,6 @@ CONNECTIONS_MAX = 20_000
 OTHER_FILES = 1_216 + 384
 # Low enough that every write is an entry of its own.
 WRITES_PER_SECOND = 200
-# From linux/in.h; Python 3.11 does not define it.
-IP_BIND_ADDRESS_NO_PORT = 24
 
 
 def polling(servers: Servers, figures: Figures, clients: int) -> None:
@@ -77,7 +75,7 @@ def poll_of(address: str, first_topic: int) -> tuple[bytes, int]:
 def connect(address: str, client: int, wait: bool) -> socket.socket:
     connection = socket.socket()
     # The kernel is slow to find a free port when one source address uses most of them.
-    connection.setsockopt(socket.IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1)
+    connection.setsockopt(socket.IPPROTO_IP, socket.IP_BIND_ADDRESS_NO_PORT, 1)
     connection.bind((f"127.0.0.{1 + client % 100}", 0))
     connection.setblocking(wait)
     with suppress(BlockingIOError):

@@ -99,7 +99,7 @@ class TopicTable:
     crc32: str
 
     @staticmethod
-    def of(entries: Iterable[bytes]) -> "TopicTable":
+    def of(entries: Iterable[bytes]) -> TopicTable:
         body = (
             b'{"filterServerList":[],"topicConfigSerializeWrapper":{"dataVersion":'
             b'{"counter":1,"stateVersion":0,"timestamp":1},"topicConfigTable":{%b}}}' % b",".join(entries)

@@ -14,7 +14,7 @@ restart_without_network() {
   INTEROP_JARS=$(cat "$work/classpath-$release")
   if [ "$scenario" = proxy ]; then
     PROXY_JARS=$(proxy_jars rocketmq-proxy "$release")
-    GRPC_JARS=$(proxy_jars rocketmq-client-java 5.0.8)
+    GRPC_JARS=$(proxy_jars rocketmq-client-java 5.2.2)
   fi
   export INTEROP_JARS PROXY_JARS GRPC_JARS ISOLATED_PID=$$ PATH=$PATH:/usr/sbin:/sbin
   rm -rf "$work"

@@ -6,7 +6,7 @@
   <artifactId>interop</artifactId>
   <version>0</version>
   <properties>
-    <rocketmq.version>5.5.0</rocketmq.version>
+    <rocketmq.version>5.5.1</rocketmq.version>
   </properties>
   <dependencies>
     <dependency>

@@ -7,7 +7,7 @@
   <version>0</version>
   <properties>
     <rocketmq.artifact>rocketmq-proxy</rocketmq.artifact>
-    <rocketmq.version>5.5.0</rocketmq.version>
+    <rocketmq.version>5.5.1</rocketmq.version>
   </properties>
   <dependencies>
     <dependency>

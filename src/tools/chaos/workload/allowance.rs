@@ -21,7 +21,7 @@ impl Allowance {
     /// Returns whether one more change may be made at `now`, and counts it.
     pub(super) fn take(&self, now: Micros) -> bool {
         let available = self.total.map_or(u64::MAX, |total| 1 + total * now / (now + HALF_AFTER));
-        self.spent.fetch_update(Relaxed, Relaxed, |spent| (spent < available).then_some(spent + 1)).is_ok()
+        self.spent.try_update(Relaxed, Relaxed, |spent| (spent < available).then_some(spent + 1)).is_ok()
     }
 }
 

@@ -98,7 +98,7 @@ async fn acknowledge(key: &str, seconds: u64, target: &Target) -> Result<(), Fai
 
 /// Prints one line per alert.
 pub(super) fn print(alerts: &[AlertView]) -> Result<(), Failure> {
-    for AlertView { key, text, acknowledged_for_seconds } in alerts {
+    for AlertView { key, text, acknowledged_for_seconds, .. } in alerts {
         let note = acknowledged_for_seconds.map(|left| format!(" (acknowledged, {} left)", rough_time(left)));
         output::line(&format!("{key}{}: {text}", note.unwrap_or_default()))?;
     }

@@ -2,8 +2,8 @@
 //! `cargo install` and the container image install only the binary. For an alert, it prints its section of the runbook.
 
 use super::{Failure, output};
-use crate::node::alert_key::ClusterKey;
 use crate::util::manual::{Page, page};
+use raft::ClusterKey;
 
 macro_rules! pages {
     ($($path:literal),* $(,)?) => {
@@ -98,7 +98,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
 
 /// Returns the section for an alert, from its title on. In a title, N stands for a node's ID and USE for a purpose.
 fn alert_section<'a>(runbook: &'a str, key: &str) -> Option<&'a str> {
-    let code = ClusterKey::decode(key.trim_end_matches("-N")).code;
+    let code = ClusterKey::decode(key.trim_end_matches("-N")).code.to_string();
     let is_it = |title: &str| match title.strip_suffix("-USE-N") {
         Some(kind) => code.starts_with(kind),
         None => title.trim_end_matches("-N") == code,
@@ -123,17 +123,13 @@ fn name(link: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::alert_key::{DRAINED, NOT_READY, SAME_ADDRESS, STALE, UNREACHABLE};
-    use raft::AlertKey;
+    use raft::AlertCode;
 
     #[test]
     fn every_alert_has_a_section_of_its_own() {
         let runbook = ALERTS.text().unwrap();
-        let of_nodes = AlertKey::all(2, "peer secret").into_iter();
-        let of_nodes = of_nodes.map(|key| ClusterKey::of_node_alert(&key, 1).to_string());
-        let compared =
-            [DRAINED, NOT_READY, SAME_ADDRESS, STALE, UNREACHABLE, "no-quorum", "same-node", "other-cluster"];
-        for key in of_nodes.chain(compared.map(str::to_owned)) {
+        for code in AlertCode::ALL.iter().cloned().chain([AlertCode::Credentials("peer-secret".to_owned())]) {
+            let key = ClusterKey::new(code, 1).to_string();
             let section = alert_section(&runbook, &key).unwrap_or_else(|| panic!("{key} has no section"));
             // The title, the meaning and the advice.
             assert_eq!(section.split("\n\n").count(), 3, "{section}");

@@ -8,10 +8,9 @@ use super::alerts::{self, rough_time};
 use super::survey::Survey;
 use super::{Failure, output, output::Format, target::Target};
 use crate::http_port::api::{AlertView, ClusterView, NodeView, StatusView};
-use crate::node::acknowledgments::cluster_key;
 use brokers::BrokerHealth;
 use indicatif::BinaryBytes;
-use raft::AlertKey;
+use raft::{AlertCode, AlertSubject};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -64,9 +63,8 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         return refresh::run(args).await;
     }
     let begun = Instant::now();
-    // The modes differ throughout the rolling restart that changes them, and Java's file is no concern of a restart.
-    let others = [AlertKey::AclModes, AlertKey::JavaKvFile].map(|key| cluster_key(&key));
-    let is_ignorable = |alert: &AlertView| alert.is_about_groups() || others.contains(&alert.key);
+    let is_ignorable =
+        |alert: &AlertView| matches!(alert.code.subject(), AlertSubject::Groups | AlertSubject::Setup);
     let counts = |alert: &AlertView| !(args.nodes_only && is_ignorable(alert));
     let is_healthy =
         |status: &Status| status.survey.open_alerts(counts).is_empty() && status.check_brokers(args).is_ok();
@@ -172,10 +170,10 @@ fn tolerance(cluster: &ClusterView) -> String {
     let is_led =
         cluster.nodes.iter().filter_map(|node| node.status.as_ref()).any(|status| status.leader.is_some());
     match cluster.failure_tolerance {
-        _ if cluster.alerts.iter().any(|alert| alert.key == AlertView::NO_QUORUM) => {
+        _ if cluster.alerts.iter().any(|alert| alert.code == AlertCode::NoQuorum) => {
             "writes are refused".to_owned()
         }
-        _ if cluster.alerts.iter().any(|alert| alert.key.starts_with(AlertView::COMMITS_STALLED)) => {
+        _ if cluster.alerts.iter().any(|alert| alert.code == AlertCode::CommitsStalled) => {
             "writes are stalled".to_owned()
         }
         _ if !is_led => "no member has responded".to_owned(),

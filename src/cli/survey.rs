@@ -7,6 +7,7 @@ use super::http::{self, Located};
 use super::target::{Target, combine_failures, warn_skipped};
 use crate::http_port::api::{AlertView, ClusterView, NodeView, StatusView};
 use hyper::Method;
+use raft::AlertCode;
 use raft::util::join_all;
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -76,7 +77,8 @@ impl Survey {
         if keys.is_empty() {
             return Ok(());
         }
-        let cause = if keys.contains(&AlertView::NO_QUORUM) { Cause::NoLeader } else { Cause::Alerts };
+        let cause =
+            if keys.contains(&&*AlertCode::NoQuorum.to_string()) { Cause::NoLeader } else { Cause::Alerts };
         Err(Failure::unhealthy(format!("the cluster is not healthy: {}", keys.join(", "))).with(Some(cause)))
     }
 }
@@ -114,9 +116,9 @@ fn disagreements(reports: &[ClusterReport<'_>]) -> Vec<AlertView> {
     for (number, a) in reports.iter().enumerate() {
         for b in reports.iter().skip(number + 1) {
             let (key, what) = if is_foreign(&a.reporter, &b.reporter) {
-                ("other-cluster", "belong to different clusters".to_owned())
+                (AlertCode::OtherCluster, "belong to different clusters".to_owned())
             } else if a.reporter.node_id == b.reporter.node_id {
-                ("same-node", format!("both respond as node {}", a.reporter.node_id))
+                (AlertCode::SameNode, format!("both respond as node {}", a.reporter.node_id))
             } else {
                 continue;
             };

@@ -28,7 +28,7 @@ pub(crate) use decisions::replies::SyncStateData;
 pub use io::brokers::Brokers;
 pub(crate) use io::maintenance::{Maintained, Order};
 pub(crate) use io::switchover::{Manner, Preview};
-pub(crate) use reports::alerts::{GROUP_ALERTS, Summary};
+pub(crate) use reports::alerts::Summary;
 #[cfg(feature = "cli")]
 pub(crate) use reports::hidden::HiddenTopic;
 pub(crate) use reports::status::{GroupStatus, StatusQuery};

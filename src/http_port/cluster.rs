@@ -1,6 +1,6 @@
 //! The endpoints for the cluster view and for acknowledging alerts.
 
-use super::api::{AcknowledgeRequest, AlertView, ClusterView, NodeView};
+use super::api::{AcknowledgeRequest, ClusterView, NodeView};
 use super::authorize::Operator;
 use super::browse;
 use super::error::ApiError;
@@ -13,6 +13,7 @@ use axum::http::StatusCode;
 use axum::{Extension, Json};
 use futures_util::future::try_join_all;
 use raft::util::join_all;
+use raft::{AlertCode, AlertSubject};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -90,7 +91,7 @@ pub(super) async fn acknowledge(
 /// Returns the steps that add the affected groups, set the key itself, and remove the former groups.
 async fn changes(running: &RunningNode, key: &str, until_unix_ms: Option<u64>) -> [Vec<AcknowledgeAlert>; 3] {
     let mut covered = BTreeSet::new();
-    if until_unix_ms.is_some() && AlertView::new(key, String::new()).is_about_groups() {
+    if until_unix_ms.is_some() && AlertCode::from(key.to_owned()).subject() == AlertSubject::Groups {
         let lookup = Lookup::TroubledGroups(key.to_owned());
         let replies = browse::ask_all(running, &lookup, Instant::now() + GROUPS_TIMEOUT).await;
         let groups = replies.iter().filter_map(|reply| reply["answer"].as_array()).flatten();
@@ -110,7 +111,7 @@ async fn changes(running: &RunningNode, key: &str, until_unix_ms: Option<u64>) -
 fn check(AcknowledgeRequest { key, seconds }: &AcknowledgeRequest) -> Result<(), String> {
     if key.is_empty() || key.len() > NAME_BYTES_MAX {
         Err(format!("an alert key must have 1 to {NAME_BYTES_MAX} bytes"))
-    } else if key == AlertView::NO_QUORUM {
+    } else if AlertCode::from(key.clone()) == AlertCode::NoQuorum {
         Err(format!("{key} cannot be acknowledged: a cluster without a leader is never healthy"))
     } else if *seconds > ACKNOWLEDGED_DAYS_MAX * 86_400 {
         Err(format!("an alert can be acknowledged for {ACKNOWLEDGED_DAYS_MAX} days at most"))

@@ -3,7 +3,6 @@
 //! An alert about broker groups has one key for all of them. So that it does not hide a group that fails later, its
 //! acknowledgment is stored with an entry `KEY/NAME` for each group that it covers. Without such entries it covers all.
 
-use raft::AlertKey;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::RouteInfo;
 use storage::command::Name;
@@ -45,11 +44,6 @@ impl<'t> Acknowledgments<'t> {
 
 /// The broker names that each alert is about, by its key in the cluster.
 pub(crate) type TroubledGroups = BTreeMap<String, BTreeSet<Name>>;
-
-/// Returns the key that operators use for an alert about groups.
-pub(crate) fn cluster_key(key: &AlertKey) -> String {
-    key.name().replace(' ', "-")
-}
 
 /// Returns the stored key that adds a group to the acknowledgment of `key`.
 pub(crate) fn entry(key: &str, broker: &str) -> Name {

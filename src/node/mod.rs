@@ -3,7 +3,6 @@
 
 pub(crate) mod acknowledgments;
 mod addresses;
-pub(crate) mod alert_key;
 pub(crate) mod backup_file;
 pub(crate) mod cluster_events;
 pub(crate) mod data_directory;

@@ -1,7 +1,7 @@
 //! Handles to the components of a running node.
 
 use super::Advertised;
-use super::acknowledgments::{Acknowledgments, TroubledGroups, cluster_key};
+use super::acknowledgments::{Acknowledgments, TroubledGroups};
 use crate::controller::Brokers;
 use crate::liveness::{GuardStatus, Liveness};
 use crate::namesrv::event_log::ConflictCounters;
@@ -117,7 +117,9 @@ impl RunningNode {
             let table = self.node.table();
             let acknowledged = Acknowledgments::at(&table, self.runtime.unix_ms());
             let summary = self.service.controller.summary();
-            alerts.extend(summary.alerts(|key, broker| acknowledged.leave_out(&cluster_key(key), broker)));
+            alerts.extend(
+                summary.alerts(|key, broker| acknowledged.leave_out(&key.code().to_string(), broker)),
+            );
         }
         let is_enforcing = self.server.access().mode() == AclMode::Enforce;
         if is_enforcing && self.node.table().user_count() == 0 && self.node.is_current() {
@@ -131,7 +133,7 @@ impl RunningNode {
     pub(crate) fn troubled_groups(&self) -> TroubledGroups {
         let summary = self.service.controller.summary();
         let troubled = summary.troubled().filter(|_| self.node.is_current());
-        troubled.map(|(key, groups)| (cluster_key(&key), groups.iter().cloned().collect())).collect()
+        troubled.map(|(key, groups)| (key.code().to_string(), groups.iter().cloned().collect())).collect()
     }
 
     /// Returns the topics that have lost their last route with a broker.

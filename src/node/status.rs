@@ -1,15 +1,13 @@
 //! The status of a node.
 
 use super::acknowledgments::Acknowledgments;
-use super::alert_key::ClusterKey;
 use super::running::{RunningNode, guard_alert};
 use crate::liveness::GuardStatus;
 use crate::namesrv::service::{NotReady, Ready};
 use crate::security::access::AclMode;
 use raft::util::on_thread;
-use raft::{Alert, AlertKey, MemberStatus, Phase, Status};
-use serde::{Deserialize, Serialize, Serializer};
-use serde_json::json;
+use raft::{Alert, AlertCode, AlertKey, ClusterKey, MemberStatus, Phase, Status};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use storage::RouteInfo;
 
@@ -172,18 +170,19 @@ impl Readiness {
 }
 
 /// An alert raised by a single node.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct NodeAlert {
-    /// See [`raft::Alert::key`].
+    /// Identifies the alert on this node.
     pub key: String,
+    /// A stable identifier of the cause.
+    pub(crate) code: AlertCode,
     /// What is wrong, and what to do.
     pub text: String,
 }
 
-impl Serialize for NodeAlert {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let code = ClusterKey::of_node_alert(&AlertKey::decode(&self.key), 0).code;
-        json!({ "key": self.key, "code": code, "text": self.text }).serialize(serializer)
+impl From<Alert> for NodeAlert {
+    fn from(Alert { key, text }: Alert) -> Self {
+        Self { code: ClusterKey::of_node_alert(&AlertKey::decode(&key), 0).code, key, text }
     }
 }
 
@@ -217,7 +216,7 @@ impl RunningNode {
         let acknowledged = Acknowledgments::at(&table, now).in_force(&self.troubled_groups());
         let mut view = StatusView {
             alert: alerts.iter().map(|alert| &*alert.text).collect::<Vec<_>>().join("; "),
-            alerts: alerts.into_iter().map(|Alert { key, text }| NodeAlert { key, text }).collect(),
+            alerts: alerts.into_iter().map(NodeAlert::from).collect(),
             not_ready_code: verdict.as_ref().err().map(|reason| reason.code().to_owned()),
             acl_mode: Some(access.mode()),
             acl_mode_inherited: access.is_mode_inherited(),

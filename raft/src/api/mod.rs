@@ -10,7 +10,7 @@ mod proposal;
 mod refusal;
 mod status;
 
-pub use alert::{Alert, AlertKey};
+pub use alert::{Alert, AlertCode, AlertKey, AlertSubject, ClusterKey};
 pub use directory::Directory;
 pub use member::{Member, MemberChange, NodeId, check_address, check_peer_address};
 pub use messages::{CONCURRENT_CHANNEL, MessageError, PeerMessages};

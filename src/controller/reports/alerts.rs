@@ -170,28 +170,18 @@ fn has_only_excluded_slaves(table: &RouteInfo, broker: &str, group: &ControlledG
         && slaves.all(|id| table.directive(broker, Directive::Exclude(*id)).is_some())
 }
 
-/// The alerts about groups, in the order of [`Summary::troubled`].
-pub(crate) const GROUP_ALERTS: [AlertKey; 6] = [
-    AlertKey::NoMaster,
-    AlertKey::SingleCopy,
-    AlertKey::UncleanElection,
-    AlertKey::FailoverSuspended,
-    AlertKey::RefusedBrokers,
-    AlertKey::HiddenTopics,
-];
-
 impl Summary {
     /// Returns each alert's groups.
     pub(crate) fn troubled(&self) -> impl Iterator<Item = (AlertKey, &Vec<Name>)> {
-        let groups = [
-            &self.without_master,
-            &self.single_copy,
-            &self.unclean,
-            &self.suspended,
-            &self.refused,
-            &self.with_hidden_topics,
-        ];
-        GROUP_ALERTS.into_iter().zip(groups)
+        [
+            (AlertKey::NoMaster, &self.without_master),
+            (AlertKey::SingleCopy, &self.single_copy),
+            (AlertKey::UncleanElection, &self.unclean),
+            (AlertKey::FailoverSuspended, &self.suspended),
+            (AlertKey::RefusedBrokers, &self.refused),
+            (AlertKey::HiddenTopics, &self.with_hidden_topics),
+        ]
+        .into_iter()
     }
 
     /// An alert names only a few groups, so those that are `is_new` come first.

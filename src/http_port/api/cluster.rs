@@ -2,15 +2,11 @@
 //! them.
 
 use super::alerts::AlertView;
-use super::links;
-use crate::node::acknowledgments::cluster_key;
-use crate::node::alert_key::{
-    ClusterKey, DRAINED, NOT_READY, SAME_ADDRESS, STALE, STATE_MISMATCH, UNREACHABLE,
-};
+use super::{explained, links};
 use crate::node::status::MemberView;
 use crate::node::status::StatusView;
 use crate::util::text::shell_word;
-use raft::AlertKey;
+use raft::{AlertCode, AlertKey, ClusterKey};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -162,7 +158,7 @@ fn acknowledgment(nodes: &[NodeView], alert: &AlertView) -> Option<u64> {
     let statuses = || nodes.iter().filter_map(|node| node.status.as_ref());
     let left = |status: &StatusView| status.acknowledged.get(&alert.key).copied();
     // Nodes know of different groups, and each omits an acknowledgment that leaves out one of its own.
-    let is_raised = |status: &&StatusView| status.alert_keys().any(|own| cluster_key(&own) == alert.key);
+    let is_raised = |status: &&StatusView| status.alerts.iter().any(|own| own.code == alert.code);
     if alert.is_about_groups() && statuses().filter(is_raised).any(|status| left(status).is_none()) {
         return None;
     }
@@ -178,26 +174,23 @@ fn find_alerts(nodes: &[NodeView]) -> Vec<AlertView> {
     if !has_leader && statuses().any(|status| matches!(&*status.role, "voter" | "learner")) {
         let text = "no node knows a leader, so writes are refused: a majority of the voters must run and reach each \
                     other (`raft-namesrv docs lost-quorum`)";
-        alerts.push(AlertView::new(AlertView::NO_QUORUM, text.to_owned()));
+        alerts.push(AlertView::new(AlertCode::NoQuorum, text.to_owned()));
     }
     alerts.extend(nodes.iter().filter_map(|node| health_alert(node, has_leader)));
-    // The nodes' own alerts about lost contact would only repeat the ones above.
-    let is_explained = !alerts.is_empty();
+    let has_absentees = !alerts.is_empty();
     let all: Vec<_> = statuses().collect();
     for status in statuses() {
         let id = status.node_id;
         let said = |key, text: &str| AlertView::new(key, format!("node {id} reports: {text}"));
         for alert in &status.alerts {
             let key = AlertKey::decode(&alert.key);
-            let said = said(ClusterKey::of_node_alert(&key, id).to_string(), &alert.text);
-            match key {
-                AlertKey::NoLeader | AlertKey::Unreached if is_explained => {}
-                AlertKey::LinkTo { node, .. } if links::is_explained(&all, status, node) => {}
+            let said = said(ClusterKey::of_node_alert(&key, id), &alert.text);
+            if explained::by_statuses(&key, status, &all, has_absentees) {
+                continue;
+            }
+            match alerts.iter_mut().find(|first| first.key == said.key) {
                 // All links to one node share a key, and the text names each.
-                AlertKey::LinkTo { .. } => match alerts.iter_mut().find(|first| first.key == said.key) {
-                    Some(first) => first.text = format!("{}; {}", first.text, said.text),
-                    None => alerts.push(said),
-                },
+                Some(first) if said.code == AlertCode::LinkTo => first.text += &format!("; {}", said.text),
                 _ => alerts.push(said),
             }
         }
@@ -213,30 +206,33 @@ fn find_alerts(nodes: &[NodeView]) -> Vec<AlertView> {
 /// The alert for a node that is unreachable, not ready or stale.
 fn health_alert(node: &NodeView, has_leader: bool) -> Option<AlertView> {
     let id = node.id;
-    let (key, text) = match &node.status {
+    let (code, text) = match &node.status {
         None => {
             let why = node.error.as_deref().unwrap_or("its address is unknown");
-            (UNREACHABLE, format!("node {id} is unreachable ({why}). Start it, or replace it if it is lost"))
+            (
+                AlertCode::Unreachable,
+                format!("node {id} is unreachable ({why}). Start it, or replace it if it is lost"),
+            )
         }
         Some(status) if !status.ready && status.drained => {
             let http = shell_word(status.http_address.as_deref().unwrap_or("HOST:PORT"));
             (
-                DRAINED,
+                AlertCode::Drained,
                 format!("node {id} is drained or stopping. To undo: raft-namesrv drain --undo --http {http}"),
             )
         }
         Some(status) if !status.ready => {
-            (NOT_READY, format!("node {id} is not ready: {}", status.not_ready_because))
+            (AlertCode::NotReady, format!("node {id} is not ready: {}", status.not_ready_because))
         }
         Some(status) if status.stale && has_leader => (
-            STALE,
+            AlertCode::Stale,
             format!(
                 "node {id} has lost contact with the leader, so its responses may be stale: check the network"
             ),
         ),
         Some(_) => return None,
     };
-    Some(AlertView::new(format!("{key}-{id}"), text))
+    Some(AlertView::new(ClusterKey::new(code, id), text))
 }
 
 fn state_mismatch(a: &StatusView, b: &StatusView) -> Option<AlertView> {
@@ -246,7 +242,7 @@ fn state_mismatch(a: &StatusView, b: &StatusView) -> Option<AlertView> {
          that disagrees with the majority",
         a.node_id, b.node_id
     );
-    (a.state_hash.as_ref()? != b.state_hash.as_ref()?).then(|| AlertView::new(STATE_MISMATCH, text))
+    (a.state_hash.as_ref()? != b.state_hash.as_ref()?).then(|| AlertView::new(AlertCode::StateMismatch, text))
 }
 
 fn same_address(a: &StatusView, b: &StatusView) -> Option<AlertView> {
@@ -259,7 +255,7 @@ fn same_address(a: &StatusView, b: &StatusView) -> Option<AlertView> {
         "nodes {} and {} both publish {address} for clients: give each its own advertiseAddress",
         a.node_id, b.node_id
     );
-    Some(AlertView::new(SAME_ADDRESS, text))
+    Some(AlertView::new(AlertCode::SameAddress, text))
 }
 
 #[cfg(test)]
@@ -288,7 +284,7 @@ mod tests {
     }
 
     fn raise(status: &mut StatusView, key: &str) {
-        status.alerts.push(NodeAlert { key: key.into(), text: String::new() });
+        status.alerts.push(raft::Alert { key: key.into(), text: String::new() }.into());
     }
 
     #[test]
@@ -315,11 +311,11 @@ mod tests {
 
     #[test]
     fn json_has_the_code_and_the_node_of_an_alert() {
-        let json = |key: &str| serde_json::json!(AlertView::new(key, String::new()));
+        let json = |key: &str| serde_json::json!(AlertView::new(ClusterKey::decode(key), String::new()));
         let parts = |key| (json(key)["code"].clone(), json(key)["node"].as_u64());
         assert_eq!(parts("disk-space-12"), ("disk-space".into(), Some(12)));
         assert_eq!(parts("no-quorum"), ("no-quorum".into(), None));
-        let of_node = NodeAlert { key: "start of node 2".into(), text: String::new() };
+        let of_node = NodeAlert::from(raft::Alert { key: "start of node 2".into(), text: String::new() });
         assert_eq!(serde_json::json!(of_node)["code"], "identity");
     }
 

@@ -4,6 +4,7 @@ mod alerts;
 mod brokers;
 mod cluster;
 mod controller;
+pub(crate) mod explained;
 mod links;
 mod members;
 mod users;

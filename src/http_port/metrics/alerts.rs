@@ -1,10 +1,10 @@
 //! This node's unacknowledged alerts, by the code that they have in `status`.
 
 use super::out::MetricWriter;
+use crate::http_port::api::explained;
 use crate::node::RunningNode;
 use crate::node::acknowledgments::Acknowledgments;
-use crate::node::alert_key::{ClusterKey, DRAINED, NOT_READY, SAME_ADDRESS, STALE, UNREACHABLE};
-use raft::{AlertKey, NodeId, Status};
+use raft::{AlertCode, AlertKey, ClusterKey, NodeId, Status};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
@@ -34,15 +34,13 @@ pub(super) fn write(
     at_leader: &BTreeSet<String>,
 ) -> fmt::Result {
     let table = running.node.table();
-    let mut raised: Vec<_> = running.alerts().iter().map(|alert| AlertKey::decode(&alert.key)).collect();
-    if shares_address(&table, status) {
-        raised.push(AlertKey::Unknown(SAME_ADDRESS.to_owned()));
-    }
+    let raised: Vec<_> = running.alerts().iter().map(|alert| AlertKey::decode(&alert.key)).collect();
+    let shared = shares_address(&table, status).then_some(AlertCode::SameAddress);
     let acknowledged =
         Acknowledgments::at(&table, running.runtime.unix_ms()).in_force(&running.troubled_groups());
     let unreached: Vec<_> =
         status.members.iter().filter(|known| !known.reachable).map(|known| known.member.id).collect();
-    let counts = count(&raised, status.node_id, &unreached, |key| {
+    let counts = count(&raised, shared, status.node_id, &unreached, |key| {
         acknowledged.contains_key(key) || at_leader.contains(key)
     });
     out.gauges("alerts", "Alerts of this node that nobody has acknowledged, by code", None, "code", counts)
@@ -51,30 +49,20 @@ pub(super) fn write(
 /// Every code has a count, so that its series exists before its first alert. Only those of credentials come and go.
 fn count(
     raised: &[AlertKey],
+    compared: Option<AlertCode>,
     this_node: NodeId,
     unreached: &[NodeId],
     is_acknowledged: impl Fn(&str) -> bool,
 ) -> BTreeMap<String, u64> {
-    // `status` shows one alert for a node that is down or cut off, so acknowledging that one covers its consequences.
-    let is_excused = |node: &NodeId| {
-        [UNREACHABLE, STALE, NOT_READY, DRAINED].iter().any(|code| is_acknowledged(&format!("{code}-{node}")))
-    };
-    let is_covered = |key: &AlertKey| match key {
-        AlertKey::LinkTo { node, .. } => is_excused(node) || is_excused(&this_node),
-        AlertKey::NoLeader => is_excused(&this_node),
-        AlertKey::Unreached => !unreached.is_empty() && unreached.iter().all(is_excused),
-        _ => false,
-    };
-    let known =
-        AlertKey::all(this_node, "").into_iter().filter(|key| !matches!(key, AlertKey::Credentials(_)));
-    let codes =
-        known.map(|key| ClusterKey::of_node_alert(&key, this_node).code).chain([SAME_ADDRESS.to_owned()]);
-    let mut counts: BTreeMap<String, u64> = codes.map(|code| (code, 0)).collect();
-    for key in raised {
-        let in_cluster = ClusterKey::of_node_alert(key, this_node);
-        if !(is_acknowledged(&in_cluster.to_string()) || is_covered(key)) {
-            *counts.entry(in_cluster.code).or_default() += 1;
-        }
+    let is_acknowledged = |key: &ClusterKey| is_acknowledged(&key.to_string());
+    let codes = AlertCode::ALL.iter().filter(|code| code.has_metric());
+    let mut counts: BTreeMap<String, u64> = codes.map(|code| (code.to_string(), 0)).collect();
+    let keys = raised
+        .iter()
+        .filter(|key| !explained::by_acknowledgments(key, this_node, unreached, is_acknowledged))
+        .map(|key| ClusterKey::of_node_alert(key, this_node));
+    for key in keys.chain(compared.map(ClusterKey::from)).filter(|key| !is_acknowledged(key)) {
+        *counts.entry(key.code.to_string()).or_default() += 1;
     }
     counts
 }
@@ -104,12 +92,27 @@ mod tests {
             ("same-address", "", "same-address=1"),
             ("same-address", "same-address", ""),
         ] {
-            let keys: Vec<_> =
-                raised.split(',').filter(|key| !key.is_empty()).map(AlertKey::decode).collect();
-            let counts = count(&keys, 1, &[3], |key| acknowledged.split(' ').any(|known| known == key));
+            let compared = (raised == "same-address").then_some(AlertCode::SameAddress);
+            let keys = raised.split(',').filter(|key| !key.is_empty() && compared.is_none());
+            let keys: Vec<_> = keys.map(AlertKey::decode).collect();
+            let counts =
+                count(&keys, compared, 1, &[3], |key| acknowledged.split(' ').any(|known| known == key));
             let found: Vec<_> =
                 counts.iter().filter(|(_, n)| **n > 0).map(|(code, n)| format!("{code}={n}")).collect();
             assert_eq!(found.join(" "), expected, "{raised}; acknowledged: {acknowledged}");
+        }
+    }
+
+    /// A rule that names a code without a series would never fire, or never be silenced.
+    #[test]
+    fn alert_rules_name_only_codes_of_the_metric() {
+        let rules = include_str!("../../../deploy/monitoring/alerts.yml");
+        let selectors = rules.split("rocketmq_namesrv_alerts{code").skip(1);
+        let named: Vec<_> = selectors.flat_map(|rest| rest.split('"').nth(1).unwrap().split('|')).collect();
+        assert!(named.contains(&"no-master"), "{named:?}");
+        for name in named {
+            let code = AlertCode::from(name.to_owned());
+            assert!(code.has_metric() && !matches!(code, AlertCode::Unknown(_)), "{name}");
         }
     }
 }

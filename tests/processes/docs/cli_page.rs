@@ -1,7 +1,7 @@
 //! Generates `docs/cli.md` from the program's help, and checks the commands that other pages mention.
 
 use super::examples::parse;
-use super::{pages_in, read, root};
+use super::{files, pages_in, read, root};
 use crate::process::{program, stdout_of};
 use std::collections::HashMap;
 
@@ -210,16 +210,17 @@ fn unknown_word<'a>(arguments: &'a str, cache: &mut HashMap<String, Help>) -> Op
     None
 }
 
-/// Covers what no test runs: code spans in the text, and the examples on reference pages.
+/// Covers what no test runs: code spans in the text and in the program's messages, and the examples on reference pages.
 #[test]
 fn mentioned_commands_and_options_exist() {
     let cache = &mut HashMap::new();
     assert_eq!(unknown_word("members promote 4 --wait --addr a", cache), None);
     assert_eq!(unknown_word("members demote 4", cache), Some("demote"));
     assert_eq!(unknown_word("status --force", cache), Some("--force"));
-    for page in [vec!["README.md".to_owned()], pages_in("docs"), pages_in("deploy")].concat() {
+    let sources = ["src", "raft/src", "storage/src"].map(|directory| files(directory, ".rs")).concat();
+    for page in [vec!["README.md".to_owned()], pages_in("docs"), pages_in("deploy"), sources].concat() {
         let text = read(&page);
-        let examples = parse(&text);
+        let examples = if page.ends_with(".md") { parse(&text) } else { Vec::new() };
         let spans = text.split("`raft-namesrv ").skip(1).filter_map(|rest| Some(rest.split_once('`')?.0));
         let lines = examples.iter().filter_map(|example| example.command.strip_prefix("raft-namesrv "));
         for arguments in spans.chain(lines) {

@@ -1,7 +1,17 @@
 //! Alerts: conditions that an operator must know about while they last.
+//!
+//! A node raises an [`AlertKey`]. Operators see an [`AlertCode`], which may stand for several keys, or come from comparing
+//! the nodes. [`table`] has one row for each code.
+
+mod cluster_key;
+mod table;
+
+pub use cluster_key::ClusterKey;
+pub use table::{AlertCode, AlertSubject};
 
 use super::NodeId;
 use std::fmt;
+use table::CREDENTIALS;
 
 /// An alert raised on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -122,94 +132,6 @@ pub enum AlertKey {
     JavaKvFile,
 }
 
-const CREDENTIALS: &str = "credentials";
-
-/// What an alert is about.
-#[derive(PartialEq)]
-enum Scope {
-    /// The node that the key names, or else the one that raises it.
-    Node,
-    Cluster,
-}
-
-/// Derives all that lists the kinds from one row each. A variant without a row does not compile.
-macro_rules! kinds {
-    (|$id:ident, $credentials:ident| $($kind:ident $(($value:expr))? $({ $field:ident: $node:expr })? => $name:expr, $scope:ident;)*) => {
-        impl AlertKey {
-            /// The kind of alert, without the node or the credentials that it is about.
-            #[must_use]
-            pub fn name(&self) -> &str {
-                match self {
-                    $(Self::$kind { .. } => $name,)*
-                    Self::Unknown(key) => key,
-                }
-            }
-
-            /// Whether the cause is the same, whichever node raises the alert.
-            #[must_use]
-            pub fn is_of_cluster(&self) -> bool {
-                match self {
-                    $(Self::$kind { .. } => Scope::$scope == Scope::Cluster,)*
-                    Self::Unknown(_) => false,
-                }
-            }
-
-            /// Returns one key of each kind.
-            #[must_use]
-            pub fn all($id: NodeId, $credentials: &str) -> Vec<Self> {
-                vec![$(Self::$kind $(($value))? $({ $field: $node })?),*]
-            }
-        }
-    };
-}
-
-kinds! {
-    |id, credentials|
-    NoLeader => "no leader", Node;
-    Unreached => "unreached", Cluster;
-    SlowDisks => "slow disks", Node;
-    StateLimit => "state limit", Cluster;
-    Joint => "joint configuration", Cluster;
-    Bootstrap => "bootstrap", Node;
-    ClusterId => "cluster id", Node;
-    ClusterVersion => "cluster version", Node;
-    InitialCommands => "initial commands", Node;
-    OwnAddress => "own address", Node;
-    Disk => "disk", Node;
-    DiskSpace => "disk space", Node;
-    Snapshot => "snapshot", Node;
-    TruncatedTail => "truncated tail", Node;
-    OwnDirectory => "directory", Node;
-    Fenced => "outdated directory", Node;
-    EvictionGuard => "eviction guard", Cluster;
-    Adoption => "adoption", Cluster;
-    NoUsers => "no users", Cluster;
-    NoMaster => "no master", Cluster;
-    SingleCopy => "single copy", Cluster;
-    UncleanElection => "unclean election", Cluster;
-    FailoverSuspended => "failover suspended", Cluster;
-    RefusedBrokers => "refused brokers", Cluster;
-    Credentials(credentials.to_owned()) => CREDENTIALS, Node;
-    Peer(id) => "node", Node;
-    VersionOf(id) => "version of node", Node;
-    RefusedBy(id) => "refused by node", Node;
-    DirectoryOf(id) => "directory of node", Node;
-    IncarnationOf(id) => "start of node", Node;
-    StateOf(id) => "state of", Cluster;
-    CommitsStalled => "commits stalled", Node;
-    LinkTo { node: id } => "link to node", Node;
-    ConnectionLimit => "connection limit", Node;
-    OpenFiles => "open files", Node;
-    ThreadLimit => "thread limit", Node;
-    DiskInodes => "disk inodes", Node;
-    Clock => "clock", Node;
-    LeaderChanges => "leader changes", Cluster;
-    HiddenTopics => "hidden topics", Cluster;
-    AclModes => "acl modes", Cluster;
-    FormerCluster => "former cluster", Cluster;
-    JavaKvFile => "java kv file", Cluster;
-}
-
 impl AlertKey {
     /// The keys that are raised for a process that was rejected as member `id`.
     pub(crate) fn identity_of(id: NodeId) -> [Self; 2] {
@@ -261,13 +183,13 @@ mod tests {
         let encoded: Vec<_> = keys.iter().map(AlertKey::to_string).collect();
         assert_eq!(
             encoded.join(","),
-            "no leader,unreached,slow disks,state limit,joint configuration,bootstrap,cluster id,cluster \
-             version,initial commands,own address,disk,disk space,snapshot,truncated \
-             tail,directory,outdated directory,eviction guard,adoption,no users,no master,single \
-             copy,unclean election,failover suspended,refused brokers,credentials peer \
-             secret,node 7,version of node 7,refused by node 7,directory of node 7,start of node 7,state of \
-             7,commits stalled,link to node 7,connection limit,open files,thread limit,disk inodes,clock,\
-             leader changes,hidden topics,acl modes,former cluster,java kv file"
+            "no leader,unreached,slow disks,state limit,joint configuration,bootstrap,cluster id,\
+             cluster version,initial commands,own address,disk,disk space,snapshot,truncated tail,directory,\
+             outdated directory,directory of node 7,start of node 7,eviction guard,adoption,no users,\
+             no master,single copy,unclean election,failover suspended,refused brokers,node 7,\
+             version of node 7,refused by node 7,state of 7,commits stalled,link to node 7,connection limit,\
+             open files,thread limit,disk inodes,clock,leader changes,hidden topics,acl modes,former cluster,\
+             java kv file,credentials peer secret"
         );
         assert_eq!(encoded.iter().map(|key| AlertKey::decode(key)).collect::<Vec<_>>(), keys);
         assert_eq!(AlertKey::decode("moon phase 3"), AlertKey::Unknown("moon phase 3".into()));

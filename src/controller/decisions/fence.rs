@@ -26,11 +26,6 @@ pub(in crate::controller) fn told_set(group: &ControlledGroup) -> BTreeSet<i64> 
     group.sync_state_set.iter().copied().chain(group.notes.fence.map(|_| ABSENT_MEMBER)).collect()
 }
 
-/// Returns the master that a switchover replaces.
-pub(in crate::controller) fn old_master(group: &ControlledGroup) -> Option<i64> {
-    group.master.or(step_down::leaver(group))
-}
-
 /// Returns the winner of the switchover in progress. One whose master is gone no longer counts, since it may stay on
 /// record until an operator elects, as in a paused group.
 pub(in crate::controller) fn awaited_winner(seen: &Observed<'_>) -> Option<i64> {
@@ -131,7 +126,7 @@ impl Progress {
     /// before it.
     fn target(&mut self, seen: &Observed<'_>, now: Duration) -> Option<Target> {
         let confirmed_at = *self.confirmed_at.get_or_insert(now);
-        let master = old_master(&seen.group)?;
+        let master = step_down::old_master(&seen.group)?;
         let heard_at = now.saturating_sub(seen.newest(master)?.age);
         if heard_at > confirmed_at
             && heard_at >= *self.first_heartbeat_at.get_or_insert(heard_at) + HEARTBEATS_APART

@@ -4,7 +4,7 @@ mod presence;
 
 pub(in crate::controller) use presence::Presence;
 
-use crate::liveness::{Heartbeat, Sighting, Survey};
+use crate::liveness::{Heartbeat, Link, Sighting, Survey};
 use presence::{is_running, may_be_current};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,6 +15,8 @@ use storage::controller::{Candidate, ControlledGroup, GroupPhase};
 use storage::directives::Directive;
 use storage::route_info::BrokerLiveInfo;
 
+/// After a close, a running broker is back with its next heartbeat, which is due within a second.
+pub(super) const RETURNS_WITHIN: Duration = Duration::from_millis(1_250);
 /// A winner that misses its notice learns of its role at its next poll, within 5 s.
 const ROLE_TAKEN_WITHIN_MS: u64 = 15_000;
 
@@ -115,6 +117,12 @@ impl<'a> Observed<'a> {
     pub(in crate::controller) fn sightings_of(&self, id: i64) -> impl Iterator<Item = &'a Sighting> + Clone {
         let address = self.group.address(id);
         self.sightings().filter(move |s| s.heartbeat.id == id && Some(&s.heartbeat.address) == address)
+    }
+
+    /// Returns the time since a disconnected replica has closed its last connection.
+    pub(super) fn closed_for(&self, id: i64) -> Duration {
+        let closed = self.sightings_of(id).filter(|sighting| sighting.link == Link::ClosedByPeer);
+        closed.map(|sighting| sighting.steady).min().unwrap_or_default()
     }
 
     pub(in crate::controller) fn newest(&self, id: i64) -> Option<&'a Sighting> {

@@ -1,15 +1,13 @@
 //! Whether a master may be replaced. The losers of an election truncate their logs, so it needs evidence.
 
-use super::fence;
-use super::observed::{Observed, Presence};
-use crate::liveness::{Link, Sighting};
+use super::observed::{Observed, Presence, RETURNS_WITHIN};
+use super::step_down;
+use crate::liveness::Sighting;
 use std::time::Duration;
 use storage::controller::ElectionReason;
 
 /// During a mass silence, a master gets this many times its timeout.
 const MASS_SILENCE_TIMEOUTS: u32 = 3;
-/// After a close, a running broker is back with its next heartbeat, which is due within a second.
-pub(super) const RETURNS_WITHIN: Duration = Duration::from_millis(1_250);
 /// A heartbeat that arrives this long after the master's close was not already under way.
 const IN_FLIGHT_MAX: Duration = Duration::from_millis(200);
 /// After an outage of the network, a broker's attempt to connect can hang for this long.
@@ -49,7 +47,7 @@ pub(in crate::controller) fn may_replace(
     seen: &Observed<'_>,
     memory: Option<Memory>,
 ) -> Result<ElectionReason, ReplacementObjection> {
-    match fence::old_master(&seen.group).map(|master| (master, seen.presence_as_master(master))) {
+    match step_down::old_master(&seen.group).map(|master| (master, seen.presence_as_master(master))) {
         None => Ok(ElectionReason::NoMaster),
         Some((_, Presence::Alive)) => Err(ReplacementObjection::Alive),
         Some((master, Presence::Disconnected)) => {
@@ -73,16 +71,10 @@ fn check_disconnect(
             return Err(ReplacementObjection::MayHaveBeenHeard);
         }
     }
-    let closed_for = closed_for(seen, master);
+    let closed_for = seen.closed_for(master);
     check_witness(seen, master, closed_for, |witness| {
         closed_for >= RETURNS_WITHIN && witness.age + IN_FLIGHT_MAX <= closed_for
     })
-}
-
-/// Returns the time since a disconnected replica has closed its last connection.
-pub(super) fn closed_for(seen: &Observed<'_>, id: i64) -> Duration {
-    let closed = seen.sightings_of(id).filter(|sighting| sighting.link == Link::ClosedByPeer);
-    closed.map(|sighting| sighting.steady).min().unwrap_or_default()
 }
 
 pub(super) fn check_silence(

@@ -89,7 +89,7 @@ fn certainty(sighting: &Sighting, lead: Duration) -> Shortfall {
 /// Returns the group as the master's own change of the set would have left it, if it waits and a member is
 /// certainly short.
 pub(super) fn drop_members(seen: &Observed<'_>) -> Option<ControlledGroup> {
-    let group = Some(&*seen.group).filter(|_| seen.loss_policy == LossPolicy::Wait)?;
+    let group = (seen.loss_policy == LossPolicy::Wait).then_some(&*seen.group)?;
     let mut members = group.sync_state_set.clone();
     members.retain(|id| of(seen, *id) != Some(Shortfall::Certain));
     (members != group.sync_state_set).then(|| set::change(group.clone(), members))

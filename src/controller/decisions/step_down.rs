@@ -2,8 +2,7 @@
 //! epoch without a master, and the old one is told to follow a replica that does not exist. It then refuses sends, and
 //! goes on serving its log to the winner. Only an election ends that state, also if the switchover is aborted.
 
-use super::observed::{Observed, Presence, registered_epoch};
-use super::replacement::{RETURNS_WITHIN, closed_for};
+use super::observed::{Observed, Presence, RETURNS_WITHIN, registered_epoch};
 use storage::cluster_version::Feature;
 use storage::command::MASTER_ID;
 use storage::controller::ControlledGroup;
@@ -11,6 +10,11 @@ use storage::controller::ControlledGroup;
 /// Returns the former master of a group in that state.
 pub(in crate::controller) fn leaver(group: &ControlledGroup) -> Option<i64> {
     group.former_master.filter(|_| group.master.is_none() && group.notes.fence.is_some())
+}
+
+/// Returns the master that a switchover replaces.
+pub(in crate::controller) fn old_master(group: &ControlledGroup) -> Option<i64> {
+    group.master.or(leaver(group))
 }
 
 /// Returns whether the master can be told to step down, and its next registration would show that it has.
@@ -41,7 +45,7 @@ pub(super) fn is_disrupted(seen: &Observed<'_>, winner: i64) -> bool {
 fn is_gone(seen: &Observed<'_>, id: i64) -> bool {
     match seen.presence(id) {
         Presence::Alive => seen.has_restarted(id),
-        Presence::Disconnected => closed_for(seen, id) >= RETURNS_WITHIN,
+        Presence::Disconnected => seen.closed_for(id) >= RETURNS_WITHIN,
         Presence::Silent => seen.has_waited_for(id),
     }
 }

@@ -4,7 +4,7 @@
 use super::election::{self, Update};
 use super::observed::{Observed, Presence};
 use super::replacement::{Memory, ReplacementObjection, may_replace};
-use super::{departure, fence, recovery, restarts};
+use super::{departure, fence, recovery, restarts, step_down};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::command::Name;
@@ -92,7 +92,7 @@ impl Watchdog {
         let mut updates = Vec::new();
         for seen in suspects {
             let key = (seen.broker.clone(), seen.group.master_epoch);
-            let heard = fence::old_master(&seen.group)
+            let heard = step_down::old_master(&seen.group)
                 .and_then(|id| seen.idle(id))
                 .map(|idle| pass.now.saturating_sub(idle));
             let heard = heard.max(heard_before.get(&key).copied()).unwrap_or(pass.now);

@@ -3,8 +3,8 @@
 
 use super::brokers::{Brokers, max_offset, set_size, settings};
 use crate::controller::decisions::candidacy::Target;
-use crate::controller::decisions::fence;
 use crate::controller::decisions::observed::Observed;
+use crate::controller::decisions::{fence, step_down};
 use crate::controller::{Caller, Controller};
 use std::time::Duration;
 use storage::command::Name;
@@ -67,7 +67,7 @@ async fn next_offsets(
 ) -> Option<(Target, i64)> {
     sleep(INTERVAL).await;
     let (master, winner) =
-        (group.address(fence::old_master(group)?)?, group.address(group.notes.fence?.winner)?);
+        (group.address(step_down::old_master(group)?)?, group.address(group.notes.fence?.winner)?);
     if group.master.is_none() {
         return offsets_after_step_down(brokers, group, [master, winner]).await;
     }

@@ -4,7 +4,7 @@
 //! The tables themselves are compared, because newer slaves raise their data version after each copy.
 
 use super::brokers::{self, Brokers};
-use crate::controller::decisions::fence;
+use crate::controller::decisions::step_down;
 use crate::controller::reports::hidden::COPY_MAPPING;
 use crate::remoting::protocol::body::ListedTopic;
 use crate::util::phrases::{counted, first_of};
@@ -37,7 +37,7 @@ pub(super) async fn compare(
     group: &ControlledGroup,
     winner: i64,
 ) -> Option<Difference> {
-    let [master, winner] = [group.address(fence::old_master(group)?)?, group.address(winner)?]
+    let [master, winner] = [group.address(step_down::old_master(group)?)?, group.address(winner)?]
         .map(|at| brokers::topics(brokers, at));
     let (master, winner) = join(master, winner).await;
     let (master, winner) = master.zip(winner)?;

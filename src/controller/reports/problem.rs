@@ -8,7 +8,7 @@ use crate::controller::decisions::observed::{Claim, LossPolicy, Observed, Presen
 use crate::controller::decisions::replacement::{ReplacementObjection, may_replace};
 use crate::controller::decisions::restarts::Doubt;
 use crate::controller::decisions::winner::{self, Occasion};
-use crate::controller::decisions::{fence, recovery};
+use crate::controller::decisions::{fence, recovery, step_down};
 use crate::util::text::shell_word;
 use serde::{Deserialize, Serialize};
 use storage::controller::{Candidate, GroupPhase, id_list};
@@ -125,7 +125,7 @@ fn next_election(seen: &Observed<'_>) -> String {
         _ if is_outlasted(seen) => {
             "the last master is back without some of its messages, and a replica with a longer log is about to replace it"
         }
-        _ if fence::old_master(&seen.group).is_none() => {
+        _ if step_down::old_master(&seen.group).is_none() => {
             "an in-sync replica is back; its broker asks for an election within 5 s"
         }
         Err(ReplacementObjection::NoWitness) => {

@@ -102,7 +102,6 @@ enum Command {
 }
 
 /// Parses the command line and runs it.
-#[must_use]
 pub fn main() -> ExitCode {
     storage::snapshots::sled_store::mute_guarded_panics();
     dns::wait_at_startup(output::warning);

@@ -146,7 +146,7 @@ impl Faults {
     }
 
     fn inject_node_fault(&mut self, world: &mut World) {
-        let leader = Some(world.leader()).filter(|_| self.dice.chance(40));
+        let leader = self.dice.chance(40).then_some(world.leader());
         let node = leader.unwrap_or_else(|| self.dice.pick(&world.record.nodes()).unwrap());
         let other = self.dice.pick(&world.record.nodes()).unwrap();
         let kind = pick(&mut self.dice, NodeFault::WEIGHTS);

@@ -70,7 +70,7 @@ pub(in crate::controller) fn plan(
             Ok(master) => master,
             Err(why) => return Ok((Maintained { obstacle: Some(why), ..result }, None)),
         };
-        result.successor = Some(master).filter(|_| seen.group.master == Some(id));
+        result.successor = (seen.group.master == Some(id)).then_some(master);
         result.warning = (!order.needed_in_sync.contains_key(&master)).then(|| {
             format!("replica {master} did not tell how many replicas it needs; check its minInSyncReplicas and inSyncReplicas")
         });

@@ -130,7 +130,7 @@ impl ReplicaFaults {
         let any = self.dice.pick(&all).unwrap();
         let master = world.master_of(&world.groups.replicas[any].shared.group);
         let index = master.filter(|_| self.dice.chance(60)).unwrap_or(any);
-        let leader = Some(world.leader()).filter(|_| self.dice.chance(60));
+        let leader = self.dice.chance(60).then_some(world.leader());
         let node = leader.unwrap_or_else(|| self.dice.pick(&world.record.nodes()).unwrap());
         let duration =
             if self.dice.chance(40) { self.dice.ms(100, 1_500) } else { self.dice.ms(1_500, 12_000) };

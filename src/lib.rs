@@ -40,10 +40,11 @@
 //! | `liveness` | which brokers are alive |
 //! | `controller` | elects the masters of brokers in controller mode |
 //! | `namesrv` | the nameserver's rules, request execution, readiness |
+//! | `api` | the routes of the HTTP port, and the types of their requests and responses |
 //! | `rocketmq_port` | connections, back-pressure, drain |
 //! | `node` | data directory, logging, status, the handles of a running node |
 //! | `config` | settings from flags, the environment and files |
-//! | `http_port` | API, metrics, web page |
+//! | `http_port` | the API's handlers, metrics, web page |
 //! | `client` | clients of both ports, and of other nameservers |
 //! | `run`, `embed` | startup and shutdown; the API above |
 //! | `cli` | the operator's commands |
@@ -56,6 +57,7 @@
     allow(dead_code, unused_imports, reason = "some helpers serve only the commands")
 )]
 
+mod api;
 #[cfg(feature = "cli")]
 mod cli;
 mod client;
@@ -84,9 +86,9 @@ pub mod test_kit;
 mod tools;
 mod util;
 
+pub use api::StatusView as Status;
 pub use client::ClientCredentials;
 pub use embed::{
     Answer, BrokerGroup, Changes, Client, Error, Event, LocalCluster, Node, NodeBuilder, Queues, Route,
     SimulatedBroker, SimulatedBrokerBuilder, StaticMapping, Watch,
 };
-pub use http_port::api::StatusView as Status;

@@ -1,10 +1,10 @@
 //! The internals that this project's tests and benchmarks use, and the real node on simulated storage and networks.
 //! Not API.
 
+pub use crate::api::HistoryView;
 pub use crate::config::NodeConfig;
 pub use crate::config::upstream::UpstreamSettings;
 pub use crate::controller::Brokers;
-pub use crate::http_port::history::HistoryView;
 pub use crate::namesrv::{handlers, min_broker_id, service};
 pub use crate::node::data_directory::{SharedLevel, directory_with_space};
 pub use crate::node::{Listeners, RunError, RunningNode};

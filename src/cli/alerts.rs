@@ -2,10 +2,9 @@
 
 use super::survey::Survey;
 use super::{Failure, http, one_cluster, output, output::Format, target::Target};
-use crate::http_port::api::{AcknowledgeRequest, AlertView};
+use crate::api::{AcknowledgeRequest, AlertView, routes};
 use crate::util::near_miss::near_miss;
 use clap::Subcommand;
-use hyper::Method;
 use std::time::Duration;
 
 /// Flags of `alerts`.
@@ -83,11 +82,9 @@ async fn list(target: &Target) -> Result<(), Failure> {
 }
 
 async fn acknowledge(key: &str, seconds: u64, target: &Target) -> Result<(), Failure> {
-    let body = serde_json::json!(AcknowledgeRequest { key: key.to_owned(), seconds }).to_string();
-    let ask = async |address: &str| {
-        http::api(address, Method::POST, "/api/v1/alerts", body.clone(), target.timeout()).await
-    };
-    let done: AcknowledgeRequest = target.first(ask).await?;
+    let request = routes::ACKNOWLEDGE.request(&AcknowledgeRequest { key: key.to_owned(), seconds });
+    let ask = async |address: &str| http::api(address, &request, target.timeout()).await;
+    let done = target.first(ask).await?;
     match target.format() {
         Format::Json => output::json(&done)?,
         Format::Text if seconds == 0 => output::line(&format!("{key} is not acknowledged"))?,

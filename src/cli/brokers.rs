@@ -7,14 +7,13 @@ mod wait;
 use super::operate::{self, Mode};
 use super::target::{self, Target};
 use super::{Failure, http, output, output::Format};
-use crate::http_port::api::seconds;
-use crate::http_port::fleet::{FleetView, MarkedBroker};
-use crate::http_port::lists::order::natural;
+use crate::api::{FleetQuery, FleetView, Freshness, MarkedBroker, routes};
 use crate::namesrv::health::{GroupHealth, Mark};
 use crate::namesrv::operations::{Operation, Verb};
 use crate::util::near_miss::hint;
+use crate::util::order::natural;
+use crate::util::phrases::seconds;
 use clap::Subcommand;
-use hyper::Method;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -122,8 +121,8 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
 
 async fn list(selected: Option<&str>, target: &Target) -> Result<(), Failure> {
     let is_selected = |cluster: Option<&str>| selected.is_none() || selected == cluster;
-    let (http, mut brokers): (_, Vec<MarkedBroker>) =
-        http::table_and_source(target, "/api/v1/brokers").await?;
+    let (http, mut brokers) =
+        http::table_and_source(target, &routes::BROKERS.request(&Freshness::default())).await?;
     if let Some(cluster) = selected
         && brokers.iter().all(|broker| broker.process.cluster != *cluster)
     {
@@ -134,8 +133,8 @@ async fn list(selected: Option<&str>, target: &Target) -> Result<(), Failure> {
     if target.format() == Format::Json {
         return Ok(output::json(&brokers)?);
     }
-    let path = "/api/v1/fleet?marked=true";
-    let marked = match http::api_at(&http, Method::GET, path, String::new(), target.timeout()).await {
+    let request = routes::FLEET.request(&(FleetQuery::MARKED, Freshness::default()));
+    let marked = match http::api_at(&http, &request, target.timeout()).await {
         Ok(FleetView { groups, .. }) => Some(groups),
         Err(failure) => {
             output::warning(&format!("drained or lost brokers may be missing: {}", failure.message));

@@ -6,15 +6,14 @@ mod screening;
 use super::client::Client;
 use super::target::{Addresses, Target};
 use super::{Failure, http, output, output::Format};
+use crate::api::{BACKUP_NAMESPACE, Freshness, KvQuery, routes};
 use crate::config::DIRECTORY_ID_KEY;
 use crate::config::NODE_ID_KEY;
-use crate::http_port::backup_schedule;
 use crate::remoting::protocol::body::ORDER_TOPIC_NAMESPACE;
 use crate::util::phrases::counted;
 use facts::Subject;
 use futures_util::future::try_join_all;
 use indicatif::{ProgressBar, ProgressFinish};
-use serde::de::IgnoredAny;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -141,9 +140,9 @@ async fn check_foreign(clients: &mut [Client], args: &Args) -> Result<(), Failur
 }
 
 async fn namespaces(args: &Args) -> Result<BTreeSet<String>, Failure> {
-    let own: BTreeMap<String, IgnoredAny> =
-        http::table(&args.target, "/api/v1/kv?namespacesOnly=true").await?;
-    let own = own.into_keys().filter(|name| name != backup_schedule::NAMESPACE);
+    let request = routes::KV.request(&(Freshness::default(), KvQuery { namespaces_only: true }));
+    let own = http::table(&args.target, &request).await?;
+    let own = own.into_keys().filter(|name| name != BACKUP_NAMESPACE);
     Ok(own.chain(args.namespace.iter().cloned()).chain([ORDER_TOPIC_NAMESPACE.to_owned()]).collect())
 }
 

@@ -1,7 +1,7 @@
 //! `debug bundle`: collects diagnostics from every node into one archive for a bug report.
 
 use super::{Failure, http, output, output::Format, target::Target};
-use crate::http_port::api::ClusterView;
+use crate::api::{ClusterQuery, Freshness, routes};
 use flate2::{Compression, write::GzEncoder};
 use hyper::{Method, StatusCode};
 use raft::NodeId;
@@ -14,15 +14,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use storage::runtime::{Runtime, SystemRuntime};
 
-/// The files collected from each node, and their HTTP paths. KV entries are excluded because they may be
-/// confidential.
-const NODE_FILES: [(&str, &str); 5] = [
-    ("status.json", "/api/v1/status"),
-    ("log.txt", "/api/v1/log"),
-    ("settings.json", "/api/v1/config"),
-    ("metrics.txt", "/metrics"),
-    ("brokers.json", "/api/v1/brokers?stale=true"),
-];
 /// Per-request timeout. It is generous because the nodes may be unhealthy.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// A bundle is readable only by its owner.
@@ -60,8 +51,8 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     }
     let timeout = target.timeout_or(TIMEOUT);
     let (_, contacted) = target.any(async |address| http::locate(address, timeout).await).await?;
-    let cluster: ClusterView =
-        http::api_at(&contacted.http, Method::GET, "/api/v1/cluster", String::new(), timeout).await?;
+    let cluster =
+        http::api_at(&contacted.http, &routes::CLUSTER.request(&ClusterQuery::default()), timeout).await?;
     let mut nodes: BTreeMap<_, _> =
         cluster.nodes.iter().map(|node| (node.id, node.http_address.as_deref())).collect();
     // The contacted node may not be a member yet, or may be reachable only through a tunnel.
@@ -94,11 +85,25 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     Ok(output::lines(&missing)?)
 }
 
+/// Returns the files collected from each node, and their HTTP paths. KV entries are excluded because they may be
+/// confidential.
+fn node_files() -> [(&'static str, String); 5] {
+    [
+        ("status.json", routes::STATUS.route.path.to_owned()),
+        ("log.txt", routes::LOG.route.path.to_owned()),
+        ("settings.json", routes::CONFIG.route.path.to_owned()),
+        ("metrics.txt", routes::METRICS.route.path.to_owned()),
+        ("brokers.json", routes::BROKERS.request(&Freshness { stale: true, linearizable: false }).target),
+    ]
+}
+
 async fn fetch_node_files(id: NodeId, address: Option<&str>, timeout: Duration) -> Vec<BundleFile> {
     match verified_address(id, address, timeout).await {
         Ok(address) => {
-            let fetch = async |(name, path)| (format!("node-{id}/{name}"), get(address, path, timeout).await);
-            join_all(NODE_FILES.map(fetch)).await
+            let fetch = async |(name, path): (_, String)| {
+                (format!("node-{id}/{name}"), get(address, &path, timeout).await)
+            };
+            join_all(node_files().map(fetch)).await
         }
         Err(why) => vec![(format!("node-{id}"), Err(why))],
     }

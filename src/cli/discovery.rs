@@ -5,7 +5,7 @@
 
 use super::http::{self, Located};
 use super::target::{HTTP_SCHEME, Target};
-use crate::http_port::api::NodeView;
+use crate::api::{NodeView, routes};
 use futures_util::future::select_ok;
 use hyper::{Method, StatusCode};
 use raft::util::join_all;
@@ -38,7 +38,13 @@ pub(super) fn step_timeout(target: &Target) -> Duration {
 /// Returns the RocketMQ addresses of the node's fellow members. Unlike [`Members::ask`], this does not wait for
 /// a member that hangs.
 pub(super) async fn other_client_addresses(node: &Located, target: &Target) -> Vec<String> {
-    let sent = http::send(&node.http, Method::GET, "/rocketmq/nsaddr", String::new(), step_timeout(target));
+    let sent = http::send(
+        &node.http,
+        Method::GET,
+        routes::NAMESERVERS.route.path,
+        String::new(),
+        step_timeout(target),
+    );
     let Some(list) = sent.await.ok().filter(|response| response.status == StatusCode::OK) else {
         return Vec::new();
     };

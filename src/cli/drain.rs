@@ -3,10 +3,8 @@
 use super::http::{self, SURVEY_TIMEOUT};
 use super::target::parse_address;
 use super::{Failure, output};
-use crate::http_port::api::StatusView;
-use crate::http_port::fleet::FleetView;
+use crate::api::{DrainRequest, FleetQuery, FleetView, Freshness, routes};
 use crate::namesrv::health::brokers_only_at;
-use hyper::Method;
 use std::time::Duration;
 
 /// Flags of `drain`.
@@ -37,8 +35,11 @@ pub(crate) struct Args {
 /// # Errors
 /// Fails if the node does not respond, or no other node can take over.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
-    let method = if args.undo { Method::DELETE } else { Method::POST };
-    let body = serde_json::json!({ "force": args.force }).to_string();
+    let request = if args.undo {
+        routes::UNDRAIN.request(&())
+    } else {
+        routes::DRAIN.request(&DrainRequest { force: args.force })
+    };
     let timeout = Duration::from_millis(args.timeout_ms);
     let risk = if args.undo { None } else { quorum_risk(&args.http, timeout.min(SURVEY_TIMEOUT)).await };
     if let Some(risk) = risk.as_ref().filter(|_| args.require_quorum) {
@@ -48,10 +49,10 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let fleet: Option<FleetView> = if args.undo {
         None
     } else {
-        let path = "/api/v1/fleet?marked=true";
-        http::api_at(&args.http, Method::GET, path, String::new(), timeout.min(SURVEY_TIMEOUT)).await.ok()
+        let marked = routes::FLEET.request(&(FleetQuery::MARKED, Freshness::default()));
+        http::api_at(&args.http, &marked, timeout.min(SURVEY_TIMEOUT)).await.ok()
     };
-    let status: StatusView = http::api_at(&args.http, method, "/api/v1/drain", body, timeout).await?;
+    let status = http::api_at(&args.http, &request, timeout).await?;
     for risk in risk.into_iter().chain(fleet.and_then(|fleet| broker_risk(&fleet, status.node_id))) {
         output::warning(&format!("warning: {risk}"));
     }

@@ -4,11 +4,11 @@ use super::cause::Cause;
 use super::client::Client;
 use super::target::{HTTP_SCHEME, Target};
 use super::{Failure, identity, output};
+use crate::api::{ClusterQuery, ClusterView, HashQuery, Request, routes};
 use crate::client::http::{Download, HttpResponse, collect, connect, request};
 pub(crate) use crate::client::locate::Located;
 use crate::client::locate::{Locator, NotLocated};
 use crate::client::within;
-use crate::http_port::api::ClusterView;
 use crate::util::dns;
 use hyper::{Method, StatusCode};
 use serde::de::DeserializeOwned;
@@ -93,7 +93,7 @@ pub(crate) async fn locate(address: &str, timeout: Duration) -> Result<Located, 
 /// # Errors
 /// See [`api`].
 pub(crate) async fn status_at(http: String, timeout: Duration) -> Result<Located, Failure> {
-    let status = api_at(&http, Method::GET, "/api/v1/status", String::new(), timeout).await?;
+    let status = api_at(&http, &routes::STATUS.request(&HashQuery::default()), timeout).await?;
     Ok(Located { http, status })
 }
 
@@ -125,13 +125,11 @@ pub(crate) async fn any_member(target: &Target) -> Result<Located, Failure> {
 /// Fails if there is no response, the status is not 200, or the JSON has an unexpected shape.
 pub(crate) async fn api<T: DeserializeOwned>(
     address: &str,
-    method: Method,
-    path: &str,
-    body: String,
+    request: &Request<T>,
     timeout: Duration,
 ) -> Result<T, Failure> {
     let http = http_address(address, timeout).await?;
-    api_at(&http, method, path, body, timeout).await
+    api_at(&http, request, timeout).await
 }
 
 /// Fetches the cluster view from the HTTP address `http`. That node waits half of `timeout` for its peers.
@@ -139,16 +137,16 @@ pub(crate) async fn api<T: DeserializeOwned>(
 /// # Errors
 /// See [`api`].
 pub(crate) async fn cluster_at(http: &str, hash: bool, timeout: Duration) -> Result<ClusterView, Failure> {
-    let path = format!("/api/v1/cluster?hash={hash}&timeoutMs={}", timeout.as_millis() / 2);
-    api_at(http, Method::GET, &path, String::new(), timeout).await
+    let query = ClusterQuery { hash, timeout_ms: u64::try_from(timeout.as_millis() / 2).ok() };
+    api_at(http, &routes::CLUSTER.request(&query), timeout).await
 }
 
 /// Reads a table of any size from the first node that serves it, and warns if that node has no leader.
 ///
 /// # Errors
 /// Fails if [`api`] would fail at every address.
-pub(crate) async fn table<T: DeserializeOwned>(target: &Target, path: &str) -> Result<T, Failure> {
-    Ok(table_and_source(target, path).await?.1)
+pub(crate) async fn table<T: DeserializeOwned>(target: &Target, request: &Request<T>) -> Result<T, Failure> {
+    Ok(table_and_source(target, request).await?.1)
 }
 
 /// Like [`table`], but also returns the HTTP address that served it.
@@ -157,8 +155,9 @@ pub(crate) async fn table<T: DeserializeOwned>(target: &Target, path: &str) -> R
 /// See [`table`].
 pub(crate) async fn table_and_source<T: DeserializeOwned>(
     target: &Target,
-    path: &str,
+    request: &Request<T>,
 ) -> Result<(String, T), Failure> {
+    let path = &request.target;
     let read = async |address: &str| {
         let Located { http, status } = locate(address, target.timeout()).await?;
         let mut body = Vec::new();
@@ -182,11 +181,10 @@ pub(crate) async fn table_and_source<T: DeserializeOwned>(
 /// See [`api`].
 pub(crate) async fn api_at<T: DeserializeOwned>(
     http: &str,
-    method: Method,
-    path: &str,
-    body: String,
+    request: &Request<T>,
     timeout: Duration,
 ) -> Result<T, Failure> {
+    let (method, path, body) = (request.method.clone(), &request.target, request.body.clone());
     let is_change = method != Method::GET;
     let unclear = |failure: Failure| if is_change { failure.after_change() } else { failure };
     let response = send(http, method, path, body, timeout).await;

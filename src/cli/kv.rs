@@ -5,7 +5,9 @@ use super::client::Client;
 use super::compare::facts;
 use super::route;
 use super::{Failure, export, http, one_cluster, output, output::Format, target::Target};
-use crate::config::kv_file::{KvConfigFile, Namespaces};
+use crate::api::Namespaces;
+use crate::api::{Freshness, KvQuery, routes};
+use crate::config::kv_file::KvConfigFile;
 use crate::namesrv::health::OrderEntry;
 use crate::remoting::protocol::LIKE_KEY;
 use crate::remoting::protocol::body::ORDER_TOPIC_NAMESPACE;
@@ -261,7 +263,7 @@ async fn list(namespace: Option<&str>, target: &Target) -> Result<(), Failure> {
         Some(name) => {
             target.first(async |address| namespace_entries(address, name, None, target).await).await?
         }
-        None => http::table(target, "/api/v1/kv").await?,
+        None => http::table(target, &routes::KV.request(&Default::default())).await?,
     };
     if target.format() == Format::Json {
         return Ok(output::json(&all)?);
@@ -317,8 +319,8 @@ async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
 
 async fn export(file: &Path, stale: bool, target: &Target) -> Result<(), Failure> {
     super::arguments::check_output(file, None)?;
-    let path = if stale { "/api/v1/kv" } else { "/api/v1/kv?linearizable=true" };
-    let config = KvConfigFile { config_table: http::table(target, path).await? };
+    let request = routes::KV.request(&(Freshness { stale: false, linearizable: !stale }, KvQuery::default()));
+    let config = KvConfigFile { config_table: http::table(target, &request).await? };
     if file.as_os_str() == "-" {
         return Ok(output::json(&config)?);
     }

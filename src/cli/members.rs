@@ -3,13 +3,11 @@
 use super::cause::Cause;
 use super::http::{self, SURVEY_TIMEOUT};
 use super::{Failure, one_cluster, output, output::Format, target::Target};
+use crate::api::{MemberChangeRequest, MemberView, routes};
 use crate::config::{parse_member, parse_node_id};
-use crate::http_port::api::{MemberChangeRequest, MemberView};
 use clap::Subcommand;
-use hyper::Method;
 use indicatif::ProgressBar;
 use raft::{Member, MemberChange, NodeId};
-use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -180,7 +178,8 @@ async fn request(
     let limit = target.timeout_or(CHANGE_TIMEOUT);
     let deadline = Instant::now() + limit;
     let address = http::any_member(target).await?.http;
-    let changed = http::api_at(&address, Method::POST, "/api/v1/members", json!(change).to_string(), limit);
+    let request = routes::CHANGE_MEMBERS.request(change);
+    let changed = http::api_at(&address, &request, limit);
     let members = timeout_at(deadline, changed).await.unwrap_or_else(|_| {
         Err(Failure::refused(format!(
             "{address}: timed out after {} ms; the change may have been applied, so check `raft-namesrv members list`",

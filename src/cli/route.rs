@@ -11,7 +11,7 @@ use super::client::Client;
 use super::compare::facts;
 use super::discovery::{self, Discovery};
 use super::{Failure, http, output, output::Format, target::Target, target::warn_skipped};
-use crate::http_port::fleet::FleetView;
+use crate::api::FleetView;
 use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
 use crate::remoting::protocol::{AS_CLIENT, STALE, VIEW};
 use crate::remoting::wire::codes::{request, result};

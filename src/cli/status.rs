@@ -7,7 +7,7 @@ mod refresh;
 use super::alerts::{self, rough_time};
 use super::survey::Survey;
 use super::{Failure, output, output::Format, target::Target};
-use crate::http_port::api::{AlertView, ClusterView, NodeView, StatusView};
+use crate::api::{AlertView, ClusterView, NodeView, StatusView};
 use brokers::BrokerHealth;
 use indicatif::BinaryBytes;
 use raft::{AlertCode, AlertSubject};

@@ -5,8 +5,7 @@ use super::Failure;
 use super::cause::Cause;
 use super::http::{self, Located};
 use super::target::{Target, combine_failures, warn_skipped};
-use crate::http_port::api::{AlertView, ClusterView, NodeView, StatusView};
-use hyper::Method;
+use crate::api::{AlertView, ClusterView, HashQuery, NodeView, StatusView, routes};
 use raft::AlertCode;
 use raft::util::join_all;
 use std::cmp::Reverse;
@@ -101,8 +100,7 @@ impl StatusQuery {
     }
 
     async fn status_at(self, http: &str, timeout: Duration) -> Result<StatusView, Failure> {
-        let path = format!("/api/v1/status?hash={}", self.hash);
-        http::api_at(http, Method::GET, &path, String::new(), timeout).await
+        http::api_at(http, &routes::STATUS.request(&HashQuery { hash: self.hash }), timeout).await
     }
 }
 

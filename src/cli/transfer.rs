@@ -1,8 +1,7 @@
 //! `transfer`: transfers leadership to another node, for example before maintenance.
 
 use super::{Failure, http, one_cluster, output, output::Format, target::Target};
-use hyper::Method;
-use serde::{Deserialize, Serialize};
+use crate::api::{TransferRequest, routes};
 
 /// Flags of `transfer`.
 #[derive(Debug, clap::Args)]
@@ -14,23 +13,16 @@ pub(crate) struct Args {
     target: Target,
 }
 
-/// The response, which contains the leader after the transfer.
-#[derive(Debug, Serialize, Deserialize)]
-struct Transferred {
-    leader: u64,
-}
-
 /// Sends the request to the first member that responds, which forwards it to the leader.
 ///
 /// # Errors
 /// Fails if no node responds, or the chosen node does not become leader in time.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
-    let body = serde_json::json!({ "to": args.to }).to_string();
+    let request = routes::TRANSFER.request(&TransferRequest { to: args.to });
     let timeout = args.target.timeout();
     // Do not retry on another node: that could transfer leadership twice.
     let member = http::any_member(&one_cluster::check(&args.target).await?).await?;
-    let done: Transferred =
-        http::api_at(&member.http, Method::POST, "/api/v1/transfer", body, timeout).await?;
+    let done = http::api_at(&member.http, &request, timeout).await?;
     match args.target.format() {
         Format::Json => output::json(&done)?,
         Format::Text => output::line(&format!("node {} is the leader", done.leader))?,

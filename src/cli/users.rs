@@ -1,9 +1,8 @@
 //! `users`: manages the users of the RocketMQ port.
 
 use super::{Failure, http, one_cluster, output, output::Format, target::Target};
-use crate::http_port::api::{UserChangeRequest, UserView};
+use crate::api::{Freshness, UserChangeRequest, UserView, routes};
 use crate::util::near_miss::near_miss;
-use hyper::Method;
 use serde_json::json;
 use std::collections::BTreeMap;
 use storage::user::{Role, Secret};
@@ -75,10 +74,8 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         _ => None,
     };
     let users: Vec<UserView> = match change {
-        Some(change) => {
-            http::api_at(&at, Method::POST, "/api/v1/users", json!(change).to_string(), timeout).await?
-        }
-        None => http::table(&target, "/api/v1/users").await?,
+        Some(change) => http::api_at(&at, &routes::CHANGE_USER.request(&change), timeout).await?,
+        None => http::table(&target, &routes::USERS.request(&Freshness::default())).await?,
     };
     let others = users.iter().map(|user| &user.access_key).filter(|key| Some(*key) != put.as_ref());
     if let Some(mistake) = put.as_ref().and_then(|name| near_miss(name, others)) {

@@ -3,7 +3,7 @@
 use super::operate::{self, Mode};
 use super::target::{self, Target};
 use super::{Failure, http, output, output::Format};
-use crate::http_port::fleet::NamedView;
+use crate::api::{Freshness, NamedView, routes};
 use crate::limits::OPERATION_BODY_BYTES_MAX;
 use crate::namesrv::operations::{Operation, Verb, ViewSpec};
 use crate::util::text;
@@ -78,7 +78,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
 }
 
 async fn list(target: &Target) -> Result<(), Failure> {
-    let views: Vec<NamedView> = http::table(target, "/api/v1/views").await?;
+    let views = http::table(target, &routes::VIEWS.request(&Freshness::default())).await?;
     match target.format() {
         Format::Json => output::json(&views)?,
         Format::Text if views.is_empty() => {

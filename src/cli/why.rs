@@ -1,11 +1,12 @@
 //! `why`: shows the history of a topic, broker, setting, user, view or KV entry, or a section of the history.
 
 use super::{Failure, http, output, output::Format, target::Target};
-use crate::http_port::history::{HistoryView, MarkedHistory};
+use crate::api::{HistoryQuery, HistoryView, MarkedHistory, MemberAnswer, routes};
 use crate::namesrv::health::{LostTopics, Mark, Unlisted};
-use crate::security::access::RequestRecord;
-use hyper::Method;
+use crate::security::access::{AuditQuery, RequestRecord};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use std::time::{Duration, UNIX_EPOCH};
+use storage::route_info::Section;
 
 /// The upper limit on RFC 3339 timestamps. Timestamps come from other machines' clocks and may have any
 /// value.
@@ -16,6 +17,10 @@ const MARKED_MAX: usize = 10;
 
 const SECTIONS: [&str; 6] = ["admin", "cluster", "removals", "brokers", "topics", "kv"];
 
+fn section_parser() -> impl TypedValueParser<Value = Section> {
+    PossibleValuesParser::new(SECTIONS).try_map(|name| serde_json::from_value::<Section>(name.into()))
+}
+
 /// Flags of `why`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -24,8 +29,8 @@ pub(crate) struct Args {
     #[arg(required_unless_present_any = ["audit", "section"])]
     subject: Vec<String>,
     /// Show one section of the history instead, such as the administrative changes or the cluster's events
-    #[arg(long, value_parser = SECTIONS, conflicts_with_all = ["subject", "audit"])]
-    section: Option<String>,
+    #[arg(long, value_parser = section_parser(), conflicts_with_all = ["subject", "audit"])]
+    section: Option<Section>,
     /// Show requests that the nodes refused or would refuse; SUBJECT then matches part of a user, address or
     /// name
     #[arg(long, group = "audit")]
@@ -49,12 +54,12 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         return audit(args).await;
     }
     let timeout = args.target.timeout();
-    let path = match &args.section {
-        Some(section) => format!("/api/v1/history?section={section}&limit={}", args.limit),
-        None => path(&args.subject.iter().map(String::as_str).collect::<Vec<_>>(), args.limit)?,
+    let query = match &args.section {
+        Some(section) => HistoryQuery { section: Some(*section), ..HistoryQuery::default() },
+        None => query(&args.subject.iter().map(String::as_str).collect::<Vec<_>>())?,
     };
-    let ask = async |address: &str| http::api(address, Method::GET, &path, String::new(), timeout).await;
-    let marked: MarkedHistory = args.target.first(ask).await?;
+    let request = routes::HISTORY.request(&HistoryQuery { limit: Some(args.limit), ..query });
+    let marked = args.target.first(async |address| http::api(address, &request, timeout).await).await?;
     let view = &marked.history;
     let missing = (!view.known && view.records.is_empty() && marked.marked.is_empty())
         .then(|| Failure::not_found(format!("no record of {}; {}", view.about, history_start(view))));
@@ -81,21 +86,27 @@ struct Document<'a> {
 }
 
 /// One node's audit records, or the error from fetching them.
-#[derive(serde::Serialize, serde::Deserialize)]
+#[derive(serde::Serialize)]
 struct NodeRecords {
     id: u64,
-    #[serde(default)]
     answer: Vec<RequestRecord>,
     error: Option<String>,
 }
 
 /// Prints the merged audit logs of all members.
 async fn audit(args: &Args) -> Result<(), Failure> {
-    let about: String = form_urlencoded::byte_serialize(args.subject.join("/").as_bytes()).collect();
-    let path = format!("/api/v1/requests?about={about}&refused={}&limit={}", args.refused, args.limit);
+    let query = AuditQuery { about: args.subject.join("/"), refused: args.refused, limit: Some(args.limit) };
     let member = http::any_member(&args.target).await?;
-    let nodes: Vec<NodeRecords> =
-        http::api_at(&member.http, Method::GET, &path, String::new(), args.target.timeout()).await?;
+    let answers =
+        http::api_at(&member.http, &routes::REQUESTS.request(&query), args.target.timeout()).await?;
+    let nodes: Vec<_> = answers
+        .into_iter()
+        .map(|MemberAnswer { id, answer, error, .. }| NodeRecords {
+            id,
+            answer: answer.unwrap_or_default(),
+            error,
+        })
+        .collect();
     if args.target.format() == Format::Json {
         return Ok(output::json(&nodes)?);
     }
@@ -119,23 +130,24 @@ fn history_start(view: &HistoryView) -> String {
         .map_or_else(|| "the history is empty".to_owned(), |ms| format!("the history begins at {}", time(ms)))
 }
 
-/// Builds the request path. A single word is always a name, because a topic may be called `kv`.
-fn path(subject: &[&str], limit: usize) -> Result<String, Failure> {
-    let mut query = form_urlencoded::Serializer::new(String::new());
+/// A single word is always a name, because a topic may be called `kv`.
+fn query(subject: &[&str]) -> Result<HistoryQuery, Failure> {
+    let mut query = HistoryQuery::default();
+    let given = |word: &str| Some(word.to_owned());
     match subject {
-        [name] => query.append_pair("allTopics", "true").append_pair("about", name),
-        ["setting", name] => query.append_pair("setting", name),
-        ["user", name] => query.append_pair("user", name),
-        ["view", name] => query.append_pair("view", name),
-        ["kv", namespace, key] => query.append_pair("namespace", namespace).append_pair("key", key),
+        [name] => (query.about, query.all_topics) = (given(name), true),
+        ["setting", name] => query.setting = given(name),
+        ["user", name] => query.user = given(name),
+        ["view", name] => query.view = given(name),
+        ["kv", namespace, key] => (query.namespace, query.key) = (given(namespace), given(key)),
         _ => {
             return Err(Failure::arguments(
                 "expected `why NAME`, `why user NAME`, `why view NAME`, `why setting NAME` or `why kv NAMESPACE KEY`"
                     .to_owned(),
             ));
         }
-    };
-    Ok(format!("/api/v1/history?{}", query.append_pair("limit", &limit.to_string()).finish()))
+    }
+    Ok(query)
 }
 
 fn print_health(
@@ -229,20 +241,6 @@ pub(crate) fn time(unix_ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn names_are_url_encoded() {
-        let about = |name| {
-            path(&[name], 1)
-                .unwrap()
-                .strip_prefix("/api/v1/history?allTopics=true&about=")
-                .unwrap()
-                .to_owned()
-        };
-        assert_eq!(about("%RETRY%g"), "%25RETRY%25g&limit=1");
-        assert_eq!(about("10.0.0.1:10911"), "10.0.0.1%3A10911&limit=1");
-        assert_eq!(about("a&limit=1 ü"), "a%26limit%3D1+%C3%BC&limit=1");
-    }
 
     #[test]
     fn times_are_utc() {

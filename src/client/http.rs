@@ -1,10 +1,10 @@
 //! An HTTP client for the nodes' API, with one connection per request.
 
 use super::{Error, Identity, within};
-use crate::http_port::PROGRAM_HEADER;
+use crate::api::{Access, PROGRAM_HEADER};
 use crate::limits::HTTP_RESPONSE_BYTES_MAX;
 use crate::remoting::error_code::{ErrorCode, HTTP_HEADER};
-use crate::security::access::{http_signature, needs_token, reads_tables};
+use crate::security::access::http_signature;
 use crate::security::credentials::tls;
 use crate::util::dns;
 use http_body_util::{BodyExt, Full, Limited};
@@ -51,11 +51,11 @@ pub(crate) async fn request(
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     let mut request = Request::builder();
     // Send credentials only where they may be needed, because some requests go to guessed addresses.
-    let needs_token = needs_token(&method, path);
-    if let Some(token) = identity.token.as_ref().filter(|_| needs_token || reads_tables(path)) {
+    let access = Access::of(&method, path);
+    if let Some(token) = identity.token.as_ref().filter(|_| access != Access::Open) {
         request = request.header("authorization", [b"Bearer ", token.expose()].concat());
     }
-    if let Some(signature) = identity.sign_path(path).filter(|_| !needs_token && reads_tables(path)) {
+    if let Some(signature) = identity.sign_path(path).filter(|_| access == Access::Reader) {
         request = request.header(http_signature::HEADER, signature);
     }
     let request = request

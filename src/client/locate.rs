@@ -2,9 +2,9 @@
 
 use super::http::Download;
 use super::{Identity, within};
+use crate::api::{HashQuery, StatusView, routes};
 use crate::config::DIRECTORY_ID_KEY;
 use crate::config::{HTTP_ADDRESS_KEY, HTTP_PORT_DISTANCE, HTTP_PORT_KEY, NODE_ID_KEY};
-use crate::http_port::api::StatusView;
 use crate::util::dns;
 use futures_util::future::select_ok;
 use hyper::StatusCode;
@@ -70,7 +70,7 @@ impl<'a> Locator<'a> {
             advertised.into_iter().chain([format!("{host}:{port}")]).chain(guessed).collect();
         let is_the_node = |http: String| {
             Box::pin(async move {
-                let status: StatusView = self.get(&http, "/api/v1/status", timeout).await?;
+                let status = self.status(&http, timeout).await?;
                 if (node_id, directory_id) != (&status.node_id.to_string(), &status.directory_id) {
                     return Err(format!("another node responds at {http}"));
                 }
@@ -100,7 +100,7 @@ impl<'a> Locator<'a> {
         let deadline = Instant::now() + timeout;
         let at = async |http: String| {
             let left = || deadline.saturating_duration_since(Instant::now());
-            let found = Located { status: self.get(&http, "/api/v1/status", left()).await.ok()?, http };
+            let found = Located { status: self.status(&http, left()).await.ok()?, http };
             self.may_be(&found, left()).await.then_some(found)
         };
         if let Some(found) = at(self.default_http(self.host)).await {
@@ -117,7 +117,7 @@ impl<'a> Locator<'a> {
 
     /// Returns the node that was found earlier, if it still answers there.
     pub(crate) async fn again(&self, earlier: &Located, timeout: Duration) -> Option<Located> {
-        let status: StatusView = self.get(&earlier.http, "/api/v1/status", timeout).await.ok()?;
+        let status = self.status(&earlier.http, timeout).await.ok()?;
         (status.directory_id == earlier.status.directory_id)
             .then(|| Located { http: earlier.http.clone(), status })
     }
@@ -131,7 +131,8 @@ impl<'a> Locator<'a> {
             return is_published;
         }
         // A node may withhold its settings from a caller without a token.
-        let settings: Value = self.get(&found.http, "/api/v1/settings", timeout).await.unwrap_or_default();
+        let settings: Value =
+            self.get(&found.http, routes::SETTINGS.route.path, timeout).await.unwrap_or_default();
         let own = |name: &str| {
             let setting = settings["node"].as_array()?.iter().find(|setting| setting["name"] == name)?;
             setting["value"].as_str()?.parse::<u16>().ok()
@@ -142,6 +143,10 @@ impl<'a> Locator<'a> {
 
     fn default_http(&self, host: &str) -> String {
         format!("{host}:{}", self.port.saturating_add(HTTP_PORT_DISTANCE))
+    }
+
+    async fn status(&self, http: &str, timeout: Duration) -> Result<StatusView, String> {
+        self.get(http, &routes::STATUS.request(&HashQuery::default()).target, timeout).await
     }
 
     async fn get<T: DeserializeOwned>(&self, http: &str, path: &str, timeout: Duration) -> Result<T, String> {

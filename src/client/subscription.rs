@@ -1,6 +1,6 @@
 //! A client's side of a watch, without the connection: it decodes the stream, and knows where to resume.
 
-use crate::http_port::watch::WatchEvent;
+use crate::api::{WatchEvent, WatchQuery, routes};
 use std::collections::VecDeque;
 
 /// Maximum length of an event line. The largest event is a route, which fits in a RocketMQ frame.
@@ -46,15 +46,8 @@ impl Subscription {
     pub(crate) fn resume(&mut self) -> String {
         self.lines.clear();
         self.partial_line.clear();
-        let from = self.from.map(|revision| revision.to_string());
-        let typed = self.is_typed.then(|| true.to_string());
-        let all =
-            [("from", &from), ("clusterId", &self.cluster_id), ("topic", &self.topic), ("typed", &typed)];
-        let given = all.into_iter().filter_map(|(name, value)| Some((name, value.as_ref()?)));
-        format!(
-            "/api/v1/watch?{}",
-            form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish()
-        )
+        let (cluster_id, topic) = (self.cluster_id.clone(), self.topic.clone());
+        routes::WATCH.request(&WatchQuery { from: self.from, cluster_id, topic, typed: self.is_typed }).target
     }
 
     /// Adds the next bytes of the response's body.

@@ -1,5 +1,6 @@
 //! Java's `kvConfig.json`.
 
+use crate::api::Namespaces;
 use crate::util::text;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -9,9 +10,6 @@ use std::path::{Path, PathBuf};
 
 /// Maximum size of an imported file.
 const FILE_BYTES_MAX: u64 = 1 << 30;
-
-/// Values by namespace and key.
-pub(crate) type Namespaces = BTreeMap<String, BTreeMap<String, String>>;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct KvConfigFile {

@@ -1,8 +1,8 @@
 //! A reference to a node that holds none of its resources once it has stopped.
 
 use super::Error;
+use crate::api::StatusView;
 use crate::node::RunningNode;
-use crate::node::status::StatusView;
 use futures_util::FutureExt;
 use parking_lot::RwLock;
 use std::sync::Arc;

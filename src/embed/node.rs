@@ -3,7 +3,8 @@
 use super::access::{Access, is_removed};
 use super::threads::{Resources, Threads};
 use super::{Error, Route, Watch};
-use crate::node::status::{Readiness, StatusView};
+use crate::api::StatusView;
+use crate::node::status::Readiness;
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request, result};
 use crate::run::Launch;

@@ -1,6 +1,7 @@
 //! What an operator does to a cluster, for the program that embeds one of its nodes.
 
 use super::{Error, Node};
+use crate::api::{Route, routes};
 use crate::config::parse_member;
 use crate::http_port::backup::{self, Backup};
 use crate::http_port::error::ApiError;
@@ -36,7 +37,7 @@ impl Node {
     /// Makes the voter `to` the leader, or with `None` the other voter with the best log. Returns the leader.
     pub async fn transfer_leadership(&self, to: Option<u64>) -> Result<u64, Error> {
         self.operate(async move |running| {
-            audit(&running, "POST", "/api/v1/transfer", membership::transfer(&running, CALLER, to).await)
+            audit(&running, &routes::TRANSFER.route, membership::transfer(&running, CALLER, to).await)
         })
         .await
     }
@@ -97,7 +98,7 @@ impl Node {
         let file = file.as_ref().to_owned();
         backup_file::check_destination(&file).map_err(Error::Invalid)?;
         self.operate(async move |running| {
-            let backup = audit(&running, "GET", "/api/v1/backup", backup::take(&running, false).await)?;
+            let backup = audit(&running, &routes::BACKUP.route, backup::take(&running, false).await)?;
             let (revision, shown) = (backup.revision(), file.display().to_string());
             let saved = on_thread(move || save(backup, &file)).await.and_then(|saved| saved);
             saved.map(|()| revision).map_err(|error| Error::Invalid(format!("cannot write {shown}: {error}")))
@@ -142,19 +143,14 @@ fn save(backup: Backup, file: &Path) -> io::Result<()> {
 }
 
 fn audit_members(running: &RunningNode, outcome: Result<(), ApiError>) -> Result<(), Error> {
-    audit(running, "POST", "/api/v1/members", outcome)
+    audit(running, &routes::CHANGE_MEMBERS.route, outcome)
 }
 
 /// Records an outcome under the HTTP request that does the same.
-fn audit<T>(
-    running: &RunningNode,
-    method: &str,
-    path: &str,
-    outcome: Result<T, ApiError>,
-) -> Result<T, Error> {
+fn audit<T>(running: &RunningNode, route: &Route, outcome: Result<T, ApiError>) -> Result<T, Error> {
     let (status, remark) =
         outcome.as_ref().map_or_else(|error| (error.status, &*error.message), |_| (StatusCode::OK, ""));
-    let request = AuditedRequest::new(CALLER, CALLER.into(), method, path);
+    let request = AuditedRequest::new(CALLER, CALLER.into(), route.method.as_str(), route.path);
     running.service.audit.record(request, Verdict::Allowed, status.as_u16().into(), remark);
     outcome.map_err(|ApiError { status, code, message }| match code {
         ErrorCode::OutcomeUnknown => Error::OutcomeUnknown(message),

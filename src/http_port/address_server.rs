@@ -1,8 +1,8 @@
 //! `GET /rocketmq/nsaddr`: the list of nameservers, as RocketMQ's clients and brokers fetch it from an
 //! address server.
 
-use super::api::Readiness;
 use crate::node::RunningNode;
+use crate::node::status::Readiness;
 use axum::extract::State;
 use axum::http::StatusCode;
 use raft::{Phase, check_peer_address};

@@ -1,14 +1,15 @@
 //! Authentication for the HTTP port. Every request that always needs a token is audited, and so is every refusal.
 
 use super::host_names::{HostNames, host_of, is_literal};
+use crate::api::{Access, routes};
 use crate::config::NodeConfig;
 use crate::node::RunningNode;
-use crate::security::access::{AuditedRequest, Verdict, http_signature, needs_token, reads_tables};
+use crate::security::access::{AuditedRequest, Verdict, http_signature};
 use crate::security::credentials::tokens::Tokens;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::uri::PathAndQuery;
-use axum::http::{HeaderMap, StatusCode, Uri, header};
+use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
@@ -24,8 +25,6 @@ use tokio::time::sleep;
 const FOREIGN_HEADERS: [&str; 6] =
     ["origin", "sec-fetch-site", "forwarded", "x-forwarded-for", "x-real-ip", "via"];
 
-const API: &str = "/api/v1";
-const WATCH: &str = "/api/v1/watch";
 const WATCH_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const DIGEST_INTERVAL: Duration = Duration::from_secs(2);
 const NO_USER: &str = "with aclMode=enforce, this request needs a valid token or a user's signature\n";
@@ -89,12 +88,16 @@ impl Authorizer {
         headers: &HeaderMap,
     ) -> Result<(), (String, &'static str)> {
         let path = uri.path_and_query().map_or("", PathAndQuery::as_str);
-        if path.starts_with(API) && self.host_names.is_foreign(&self.running, headers).await {
+        if path.starts_with(routes::API.route.path)
+            && self.host_names.is_foreign(&self.running, headers).await
+        {
             let refusal = |why| (format!("a foreign host name, and {why}"), FOREIGN_HOST);
             return self.authenticate(peer, headers).await.map(drop).map_err(refusal);
         }
         let table = self.running.node.table();
-        if !reads_tables(path) || !self.running.server.access().refuses_unsigned_reads(&table) {
+        if Access::of(&Method::GET, path) == Access::Open
+            || !self.running.server.access().refuses_unsigned_reads(&table)
+        {
             return Ok(());
         }
         // A command sends all that it has, and its token may be one of another node.
@@ -151,9 +154,11 @@ pub(super) async fn check(
 ) -> Response {
     let (method, path) = (request.method(), request.uri().path());
     let audited = |name: &str| AuditedRequest::new(name, peer.to_string().into(), method.as_str(), path);
-    if !needs_token(method, path) {
+    if Access::of(method, path) != Access::Token {
         return match authorizer.check_read(peer, request.uri(), request.headers()).await {
-            Ok(()) if path == WATCH => authorizer.serve_while_allowed(peer, request, next).await,
+            Ok(()) if path == routes::WATCH.route.path => {
+                authorizer.serve_while_allowed(peer, request, next).await
+            }
             Ok(()) => next.run(request).await,
             Err((why, text)) => authorizer.refuse(audited(""), &why, text),
         };

@@ -2,6 +2,7 @@
 
 use super::error::ApiError;
 use super::replies::STALL_TIMEOUT;
+use crate::api::BackupQuery;
 use crate::limits::BACKUPS_MAX;
 use crate::node::RunningNode;
 use axum::body::Body;
@@ -9,7 +10,6 @@ use axum::extract::{ConnectInfo, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use raft::util::spawn;
-use serde::Deserialize;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -26,13 +26,6 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 const FRAMES_MAX: usize = 4;
 /// Niceness of the thread that hashes and compresses, so that lookups have priority.
 const NICENESS: i32 = 10;
-
-#[derive(Debug, Deserialize)]
-pub(super) struct BackupQuery {
-    /// Back up what this node has applied, without contacting the leader.
-    #[serde(default)]
-    stale: bool,
-}
 
 pub(super) async fn get(
     State(running): State<RunningNode>,

@@ -5,31 +5,19 @@
 
 use super::authorize::Operator;
 use super::error::ApiError;
+use crate::api::{BACKUP_NAMESPACE, ScheduleReport};
 use crate::node::RunningNode;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::{Extension, Json};
-use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use storage::RouteInfo;
 use storage::command::{Change, PutKv};
 use tokio::time::Instant;
 
-pub(crate) const NAMESPACE: &str = "RAFT_NAMESRV_BACKUP";
 const MAX_AGE_KEY: &str = "maxAgeSeconds";
 const STORED_AT_KEY: &str = "storedAtUnixSeconds";
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The body of `POST /api/v1/backup/schedule`.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(crate) struct ScheduleReport {
-    /// The age at which the newest backup is too old.
-    pub(crate) max_age_seconds: u64,
-    /// Whether the job has just stored a backup.
-    #[serde(default)]
-    pub(crate) stored: bool,
-}
 
 pub(super) async fn report(
     State(running): State<RunningNode>,
@@ -43,8 +31,11 @@ pub(super) async fn report(
     let deadline = Instant::now() + PROPOSAL_TIMEOUT;
     let stored_at = report.stored.then_some((STORED_AT_KEY, running.runtime.unix_ms() / 1000));
     for (key, value) in stored_at.into_iter().chain([(MAX_AGE_KEY, report.max_age_seconds)]) {
-        let put =
-            PutKv { namespace: NAMESPACE.into(), key: key.into(), value: Some(value.to_string().into()) };
+        let put = PutKv {
+            namespace: BACKUP_NAMESPACE.into(),
+            key: key.into(),
+            value: Some(value.to_string().into()),
+        };
         let proposed = running.commit(operator.0.clone(), Change::PutKv(put), deadline).await;
         proposed.map_err(|error| ApiError::of_write(&error))?;
     }
@@ -62,5 +53,5 @@ pub(super) fn stored_at_unix_seconds(table: &RouteInfo) -> u64 {
 }
 
 fn number(table: &RouteInfo, key: &str) -> u64 {
-    table.kv(NAMESPACE, key).and_then(|value| value.parse().ok()).unwrap_or(0)
+    table.kv(BACKUP_NAMESPACE, key).and_then(|value| value.parse().ok()).unwrap_or(0)
 }

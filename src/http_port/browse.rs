@@ -2,16 +2,17 @@
 //! revision: a lagging node's own view is exactly what an operator wants to see.
 
 use super::lists::{self, Lookup};
+use super::routes::Serve;
 use super::{member_lookups, replies};
+use crate::api::{ClusterSetting, MemberAnswer, NodeSetting, SettingsView, routes};
 use crate::namesrv::handlers::NodeSettings;
 use crate::node::RunningNode;
 use axum::Router;
 use axum::extract::{Query, State};
 use axum::response::Response;
-use axum::routing::{MethodRouter, get};
 use raft::util::join_all;
-use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use storage::RouteInfo;
@@ -25,44 +26,32 @@ pub(super) fn router(running: RunningNode, own: NodeSettings) -> Router {
     let one =
         |running: RunningNode, lookup: Lookup| read_local(running.clone(), move |_| lookup.answer(&running));
     Router::new()
-        .route("/api/v1/requests", get(|State(running), Query(query)| all(running, Lookup::Requests(query))))
-        .route("/api/v1/changes", list(lists::changes))
-        .route("/api/v1/kv/entries", list(lists::kv))
-        .route("/api/v1/topics", get(move |State(running), Query(query)| one(running, Lookup::Topics(query))))
-        .route(
-            "/api/v1/topics/lost",
-            get(|State(running): State<RunningNode>, Query(query)| {
-                read_local(running.clone(), move |table| {
-                    lists::lost_topics(table, &running.routeless(table), &query)
-                })
-            }),
-        )
-        .route("/api/v1/route", get(move |State(running), Query(query)| one(running, Lookup::Route(query))))
-        .route(
-            "/api/v1/cluster/topics",
-            get(|State(running), Query(query)| all(running, Lookup::Topics(query))),
-        )
-        .route(
-            "/api/v1/cluster/route",
-            get(|State(running), Query(query)| all(running, Lookup::Route(query))),
-        )
-        .route(
-            "/api/v1/settings",
-            get(move |State(running)| read_local(running, move |table| settings(table, &own))),
-        )
+        .serve(&routes::REQUESTS, |State(running), Query(query)| all(running, Lookup::Requests(query)))
+        .serve(&routes::CHANGES, |State(running), Query(query)| {
+            read_local(running, move |table| lists::changes(table, &query))
+        })
+        .serve(&routes::KV_ENTRIES, |State(running), Query(query)| {
+            read_local(running, move |table| lists::kv(table, &query))
+        })
+        .serve(&routes::TOPICS, move |State(running), Query(query)| one(running, Lookup::Topics(query)))
+        .serve(&routes::LOST_TOPICS, |State(running): State<RunningNode>, Query(query)| {
+            read_local(running.clone(), move |table| {
+                lists::lost_topics(table, &running.routeless(table), &query)
+            })
+        })
+        .serve(&routes::ROUTE, move |State(running), Query(query)| one(running, Lookup::Route(query)))
+        .serve(&routes::CLUSTER_TOPICS, |State(running), Query(query)| all(running, Lookup::Topics(query)))
+        .serve(&routes::CLUSTER_ROUTE, |State(running), Query(query)| all(running, Lookup::Route(query)))
+        .serve(&routes::SETTINGS, move |State(running)| {
+            read_local(running, move |table| settings(table, &own))
+        })
         .with_state(running)
 }
 
-fn list<Q: DeserializeOwned + Send + 'static>(of: fn(&RouteInfo, &Q) -> Value) -> MethodRouter<RunningNode> {
-    get(move |State(running): State<RunningNode>, Query(query): Query<Q>| {
-        read_local(running, move |table| of(table, &query))
-    })
-}
-
 /// Reads the local tables on a background thread: a search scans a whole table, and must not delay lookups.
-async fn read_local(
+async fn read_local<T: Serialize>(
     running: RunningNode,
-    read: impl FnOnce(&RouteInfo) -> Value + Send + 'static,
+    read: impl FnOnce(&RouteInfo) -> T + Send + 'static,
 ) -> Response {
     replies::json(move || read(&running.node.table())).await
 }
@@ -73,7 +62,11 @@ async fn all(running: RunningNode, lookup: Lookup) -> Response {
     replies::json(|| answers).await
 }
 
-pub(super) async fn ask_all(running: &RunningNode, lookup: &Lookup, deadline: Instant) -> Vec<Value> {
+pub(super) async fn ask_all(
+    running: &RunningNode,
+    lookup: &Lookup,
+    deadline: Instant,
+) -> Vec<MemberAnswer<Value>> {
     let status = running.node.status();
     let ids: BTreeSet<_> = status.members.iter().map(|m| m.member.id).chain([status.node_id]).collect();
     let ask = |id| async move {
@@ -82,22 +75,26 @@ pub(super) async fn ask_all(running: &RunningNode, lookup: &Lookup, deadline: In
         } else {
             member_lookups::look_up(running, id, lookup, deadline).await
         };
-        answer.map_or_else(
-            |error| json!({"id": id, "code": error.code, "error": error.message}),
-            |answer| json!({"id": id, "answer": answer}),
-        )
+        match answer {
+            Ok(answer) => MemberAnswer { id, answer: Some(answer), code: None, error: None },
+            Err(error) => {
+                MemberAnswer { id, answer: None, code: Some(error.code.into()), error: Some(error.message) }
+            }
+        }
     };
     join_all(ids.into_iter().map(ask)).await
 }
 
 /// The replicated settings that have an effect, and the node settings that code 319 reports to any client.
-fn settings(table: &RouteInfo, own: &NodeSettings) -> Value {
-    let now = table.settings().properties();
-    let cluster = replicated_settings().map(|setting| {
-        let name = setting.name;
-        json!({"name": name, "value": now.get(name), "default": setting.default, "help": setting.help})
+fn settings(table: &RouteInfo, own: &NodeSettings) -> SettingsView {
+    let mut now = table.settings().properties();
+    let cluster = replicated_settings().map(|setting| ClusterSetting {
+        name: setting.name,
+        value: now.remove(setting.name),
+        default: setting.default,
+        help: setting.help,
     });
     let set = own.shown.iter().filter(|(_, value)| !value.is_empty());
-    let node = set.map(|(name, value)| json!({"name": name, "value": value}));
-    json!({"cluster": cluster.collect::<Value>(), "node": node.collect::<Value>()})
+    let node = set.map(|(name, value)| NodeSetting { name: name.to_string(), value: value.to_string() });
+    SettingsView { cluster: cluster.collect(), node: node.collect() }
 }

@@ -1,10 +1,10 @@
 //! The endpoints for the cluster view and for acknowledging alerts.
 
-use super::api::{AcknowledgeRequest, ClusterView, NodeView};
 use super::authorize::Operator;
 use super::browse;
 use super::error::ApiError;
 use super::lists::Lookup;
+use crate::api::{AcknowledgeRequest, ClusterQuery, ClusterView, NodeView};
 use crate::limits::ACKNOWLEDGED_DAYS_MAX;
 use crate::node::RunningNode;
 use crate::node::acknowledgments::{self, Acknowledgments, COVERED_GROUPS_MAX};
@@ -14,7 +14,6 @@ use axum::{Extension, Json};
 use futures_util::future::try_join_all;
 use raft::util::join_all;
 use raft::{AlertCode, AlertSubject};
-use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use storage::Change;
@@ -30,14 +29,6 @@ const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_secs(30);
 const GROUPS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for proposing an acknowledgment.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_millis(2500);
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct ClusterQuery {
-    #[serde(default)]
-    hash: bool,
-    timeout_ms: Option<u64>,
-}
 
 /// Queries all members concurrently. Works without a leader.
 pub(super) async fn show(
@@ -94,7 +85,7 @@ async fn changes(running: &RunningNode, key: &str, until_unix_ms: Option<u64>) -
     if until_unix_ms.is_some() && AlertCode::from(key.to_owned()).subject() == AlertSubject::Groups {
         let lookup = Lookup::TroubledGroups(key.to_owned());
         let replies = browse::ask_all(running, &lookup, Instant::now() + GROUPS_TIMEOUT).await;
-        let groups = replies.iter().filter_map(|reply| reply["answer"].as_array()).flatten();
+        let groups = replies.iter().filter_map(|reply| reply.answer.as_ref()?.as_array()).flatten();
         covered.extend(groups.filter_map(|group| Some(acknowledgments::entry(key, group.as_str()?))));
     }
     if covered.len() > COVERED_GROUPS_MAX {

@@ -1,11 +1,11 @@
 //! `/api/v1/controller`: the status of controlled groups, switchovers, maintenance and imports.
 
-use super::api::{
-    ControllerView, ElectRequest, GroupResult, ImportRequest, MaintenanceAction, MaintenanceRequest,
-};
 use super::authorize::Operator;
 use super::error::ApiError;
 use super::replies;
+use crate::api::{
+    ControllerView, ElectRequest, GroupResult, ImportRequest, MaintenanceAction, MaintenanceRequest,
+};
 use crate::controller::{Caller, Error, Maintained, Manner, Order, StatusQuery};
 use crate::node::RunningNode;
 use axum::extract::{Query, State};

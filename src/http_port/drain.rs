@@ -1,22 +1,13 @@
 //! `/api/v1/drain`: drains this node, and undoes that.
 
-use super::api::StatusView;
 use super::authorize::Operator;
+use crate::api::{DrainRequest, StatusView};
 use crate::node::RunningNode;
 use axum::extract::{ConnectInfo, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
 use raft::util::spawn;
-use serde::Deserialize;
 use std::net::SocketAddr;
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct DrainRequest {
-    /// Drain even if no other node is ready.
-    #[serde(default)]
-    force: bool,
-}
 
 /// `POST /api/v1/drain`: responds with the status once leadership has moved and the clients are disconnected.
 pub(super) async fn begin(

@@ -1,5 +1,6 @@
 //! Error responses of the JSON API.
 
+use crate::api::routes;
 use crate::remoting::error_code::{ErrorCode, HTTP_HEADER};
 use axum::Json;
 use axum::http::{Method, StatusCode, Uri};
@@ -70,6 +71,6 @@ pub(super) async fn method_not_allowed(method: Method, uri: Uri) -> Response {
 
 /// The fields have the same names as in a command's JSON error.
 fn routing_error(status: StatusCode, code: &str, what: &str) -> Response {
-    let error = format!("{what}; GET /api/v1 lists the routes");
+    let error = format!("{what}; GET {} lists the routes", routes::API.route.path);
     (status, Json(json!({"code": code, "error": error}))).into_response()
 }

@@ -1,80 +1,21 @@
-//! The brokers, their health and the address views: `/api/v1/brokers`, `/api/v1/fleet` and `/api/v1/views`.
+//! The brokers, their health and the address views.
 
-use super::api::{self, BrokerView};
 use super::error::ApiError;
-use super::freshness::Freshness;
 use super::replies;
-use crate::namesrv::health::{
-    self, GroupHealth, LostTopics, Mark, MarkInfo, Observations, StrandedZone, TopicSample, Unlisted,
-};
+use crate::api::{BrokerView, FleetQuery, FleetView, Freshness, MarkedBroker, NamedView};
+use crate::namesrv::health::{self, GroupHealth, Mark, Observations, Unlisted};
 use crate::namesrv::operations::ViewSpec;
 use crate::node::RunningNode;
 use axum::extract::{Query, State};
 use axum::response::Response;
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::RouteInfo;
-use storage::command::Name;
+use storage::route_info::BrokerKey;
 use tokio::time::Instant;
 
 /// Timeout for asking the leader about the brokers. It leaves time to respond within a command's timeout.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// `GET /api/v1/fleet`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct FleetView {
-    pub(crate) revision: Option<u64>,
-    /// Whether no broker name is marked and all of the users' topics are writable, regardless of the query.
-    pub(crate) healthy: bool,
-    /// The number of broker names, regardless of the query.
-    pub(crate) broker_names: usize,
-    /// The number of processes that no running node has heard, if the leader says.
-    #[serde(default)]
-    pub(crate) unheard_brokers: Option<u64>,
-    /// The broker names that the query selects.
-    pub(crate) groups: Vec<GroupHealth>,
-    pub(crate) unwritable_topics: TopicSample,
-    #[serde(default)]
-    pub(crate) lost_topics: LostTopics,
-    #[serde(default)]
-    pub(crate) stranded_zones: Vec<StrandedZone>,
-    /// The routed topics that their masters lack, of the broker name and the topic in the query.
-    #[serde(default)]
-    pub(crate) unlisted: Vec<Unlisted>,
-    /// All marks, the most severe first.
-    #[serde(default)]
-    pub(crate) legend: Vec<MarkInfo>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(super) struct FleetQuery {
-    /// Selects only names that have a mark.
-    marked: bool,
-    broker: Option<String>,
-    /// Selects the names that host this topic.
-    topic: Option<String>,
-}
-
-/// An element of `GET /api/v1/brokers`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct MarkedBroker {
-    #[serde(flatten)]
-    pub(crate) process: BrokerView,
-    /// The marks of the process and of its broker name, without those of the name's other processes.
-    #[serde(default)]
-    pub(crate) marks: Vec<Mark>,
-}
-
-/// An element of `GET /api/v1/views`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct NamedView {
-    pub(crate) name: Name,
-    #[serde(flatten)]
-    pub(crate) view: ViewSpec,
-}
 
 pub(super) async fn show(
     State(running): State<RunningNode>,
@@ -131,7 +72,22 @@ fn marked_brokers(running: &RunningNode, table: &RouteInfo, seen: &Observations)
         let marks = groups.get(&*process.broker).map(|group| marks_of(group, &process.address));
         MarkedBroker { process, marks: marks.unwrap_or_default() }
     };
-    api::brokers(table, |key| seen.idle_ms.get(key).copied()).into_iter().map(marked).collect()
+    processes(table, |key| seen.idle_ms.get(key).copied()).into_iter().map(marked).collect()
+}
+
+/// Returns all registered brokers, sorted by cluster and address. `idle_ms` returns a broker's idle time.
+fn processes(table: &RouteInfo, idle_ms: impl Fn(&BrokerKey) -> Option<u64>) -> Vec<BrokerView> {
+    let view = |(key, live): (&BrokerKey, &storage::route_info::BrokerLiveInfo)| BrokerView {
+        cluster: key.cluster.to_string(),
+        broker: live.broker.to_string(),
+        id: live.id,
+        address: key.address.to_string(),
+        ha_address: live.ha_address.as_ref().map(ToString::to_string),
+        idle_ms: idle_ms(key),
+        timeout_ms: live.timeout_ms,
+        topics: table.topic_count(&live.broker),
+    };
+    table.live_brokers().map(view).collect()
 }
 
 /// Returns the marks of a name, without those that only its other processes have.

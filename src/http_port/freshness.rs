@@ -1,29 +1,19 @@
 //! Staleness handling in the JSON API.
 
-use super::api::Readiness;
 use super::error::ApiError;
+use crate::api::Freshness;
 use crate::namesrv::service::Ready;
 use crate::node::RunningNode;
+use crate::node::status::Readiness;
 use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
-use serde::Deserialize;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::RouteInfo;
 use tokio::time::Instant;
 
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// How fresh the returned tables must be. By default, as fresh as a ready node's lookups.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(super) struct Freshness {
-    /// Accept the local state even if this node is not ready.
-    stale: bool,
-    /// Include every acknowledged write.
-    linearizable: bool,
-}
 
 impl Freshness {
     /// Returns the tables if they are fresh enough. The tables of a node that is not ready may be empty.

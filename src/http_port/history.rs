@@ -5,13 +5,12 @@ mod handovers;
 mod marked;
 
 pub(crate) use handovers::Handovers;
-pub(crate) use marked::{MarkedHistory, MarkedName};
 
+use crate::api::{HistoryView, RecordView};
 use crate::namesrv::suspensions::routed_queues;
 use crate::util::address::is_same;
 use crate::util::phrases::{counted, first_of};
 use describe::{describe, describe_queues, names};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use storage::RouteInfo;
 use storage::command::Name;
@@ -20,48 +19,6 @@ use storage::route_info::{AuditRecord, Section};
 
 /// The number of broker names that the sentence about a topic lists.
 const LISTED_BROKERS_MAX: usize = 3;
-
-/// The history of one name.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct HistoryView {
-    /// The name: a topic, a broker name, or a broker's `ip:port`.
-    pub about: String,
-    /// Whether the subject currently exists in the tables.
-    pub known: bool,
-    /// A sentence that describes the subject's current state.
-    pub now: String,
-    /// What happened, oldest first: the last `limit` records.
-    pub records: Vec<RecordView>,
-    /// Number of older records that were omitted.
-    pub left_out: usize,
-    /// The time since which the history is complete for this kind of subject, in milliseconds since the Unix epoch.
-    pub since_unix_ms: Option<u64>,
-}
-
-/// One event.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct RecordView {
-    /// Wall-clock time on the proposing node, in milliseconds since the Unix epoch.
-    pub unix_ms: u64,
-    /// Index of the event's log entry.
-    pub revision: u64,
-    /// The node that proposed the change.
-    pub node: u64,
-    /// The peer that requested the change; empty if the leader initiated it.
-    pub peer: String,
-    /// The event kind, in camel case: `brokerRemoved`, `topicNew`, …
-    pub kind: String,
-    /// Broker name, if the event is about one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub broker: Option<String>,
-    /// Topic, if the event is about one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub topic: Option<String>,
-    /// What happened and why, in a sentence.
-    pub what: String,
-}
 
 impl HistoryView {
     /// Collects what the tables and the history hold about a topic, a broker group or a broker's address.

@@ -1,6 +1,7 @@
 //! The names under which an HTTP port on loopback answers. A web page can point its own name at loopback (DNS rebinding),
 //! and the browser then lets it read the responses. But the request still carries that name.
 
+use crate::api::PROGRAM_HEADER;
 use crate::config::NodeConfig;
 use crate::node::RunningNode;
 use crate::util::address::{canonical_host, is_loopback};
@@ -11,10 +12,6 @@ use raft::util::on_thread;
 use std::net::IpAddr;
 use storage::HostPort;
 use tokio::sync::OnceCell;
-
-/// Shows that a request is not from a web page, which cannot set a header that starts with `Sec-`. So commands work under
-/// any name of a node.
-pub(crate) const PROGRAM_HEADER: &str = "sec-program";
 
 pub(super) struct HostNames {
     /// Whether the port is meant only for this machine. In a container, only the advertised address shows that.

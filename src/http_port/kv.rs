@@ -1,25 +1,17 @@
 //! `GET /api/v1/kv`: all KV entries.
 
 use super::error::ApiError;
-use super::freshness::Freshness;
 use super::replies;
+use crate::api::{Freshness, KvQuery};
 use crate::node::RunningNode;
 use axum::extract::{Query, State};
 use axum::response::Response;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Serialize, Serializer};
 use storage::RouteInfo;
 use storage::limits::json_bytes_max;
 
 /// The braces and separators around a namespace's entries.
 const PUNCTUATION_BYTES: usize = 4;
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct KvQuery {
-    /// Leaves every namespace empty.
-    #[serde(default)]
-    namespaces_only: bool,
-}
 
 pub(super) async fn all(
     State(running): State<RunningNode>,

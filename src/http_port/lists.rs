@@ -1,88 +1,29 @@
 //! Paginated, searchable lists of topics, KV entries and history. Responses stay small however large the
 //! tables are.
 
-pub(crate) mod order;
 mod topics;
 
-use super::api::{route_body, route_json};
-use super::history::{Handovers, RecordView, add_topic_details};
+use super::history::{Handovers, add_topic_details};
+use super::route::{route_body, route_json};
+use crate::api::{
+    ChangesQuery, KvColumn, KvEntry, KvPageQuery, LostTopic, LostTopicsQuery, Page, RecordView, RouteLookup,
+    RouteQuery, SectionedRecord, TopicsQuery,
+};
 use crate::namesrv::health::{OrderEntry, Routeless};
 use crate::namesrv::suspensions::routed_queues;
 use crate::node::RunningNode;
 use crate::security::access::AuditQuery;
-use order::{directed, first, natural};
-use serde::de::value::StrDeserializer;
-use serde::{Deserialize, Deserializer, Serialize};
+use crate::util::order::{directed, first, natural};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use storage::RouteInfo;
 use storage::command::Name;
 use storage::directives::Directive;
 use storage::route_info::Section;
-use topics::TopicsQuery;
 
 const PAGE_ITEMS: usize = 50;
 /// KV values are truncated to this size in lists.
 const VALUE_BYTES_MAX: usize = 1 << 10;
-
-/// Selects a page of KV entries.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(super) struct KvQuery {
-    /// Case-insensitive substring filter.
-    search: String,
-    /// Items to skip.
-    offset: usize,
-    /// Sorts in natural order. Without it, entries are sorted by the bytes of namespace and key.
-    sort: Option<KvColumn>,
-    descending: bool,
-}
-
-#[derive(Debug, Clone, Copy, Deserialize)]
-#[serde(rename_all = "camelCase")]
-enum KvColumn {
-    Namespace,
-    Key,
-}
-
-/// Selects a page of the topics that have lost their last route.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(super) struct LostTopicsQuery {
-    search: String,
-    offset: usize,
-    broker: Option<String>,
-}
-
-/// Selects a page of the history.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(super) struct ChangesQuery {
-    search: String,
-    offset: usize,
-    /// Empty for all sections.
-    #[serde(deserialize_with = "comma_separated")]
-    sections: Vec<Section>,
-}
-
-fn comma_separated<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Section>, D::Error> {
-    let list = String::deserialize(deserializer)?;
-    let names = list.split(',').map(str::trim).filter(|name| !name.is_empty());
-    names.map(|name| Section::deserialize(StrDeserializer::<D::Error>::new(name))).collect()
-}
-
-/// An item of `GET /api/v1/changes`.
-#[derive(Debug, Serialize)]
-struct SectionedRecord {
-    #[serde(flatten)]
-    record: RecordView,
-    section: Section,
-}
-
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct RouteQuery {
-    topic: String,
-}
 
 /// A JSON query between nodes, used to compare routes and to collect audit logs.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -100,23 +41,23 @@ impl Lookup {
         let table = &running.node.table();
         match self {
             Self::Requests(query) => json!(running.service.audit.records(query)),
-            Self::Topics(query) => topics::list(table, query),
-            Self::Route(RouteQuery { topic }) => route(table, topic),
+            Self::Topics(query) => json!(topics::list(table, query)),
+            Self::Route(RouteQuery { topic }) => json!(route(table, topic)),
             Self::TroubledGroups(key) => json!(running.troubled_groups().remove(key).unwrap_or_default()),
         }
     }
 }
 
-fn route(table: &RouteInfo, topic: &str) -> Value {
-    let writable_on: Vec<_> =
-        routed_queues(table, topic).filter_map(|(broker, _, is_open)| is_open.then_some(broker)).collect();
-    json!({
-        "revision": table.revision().map(|id| id.index),
-        "route": route_json(&route_body(table, topic)),
-        "writable": !writable_on.is_empty(),
-        "writableOn": writable_on,
-        "orderEntry": OrderEntry::served(table, topic),
-    })
+fn route(table: &RouteInfo, topic: &str) -> RouteLookup {
+    let open = routed_queues(table, topic).filter(|(_, _, is_open)| *is_open);
+    let writable_on: Vec<Name> = open.map(|(broker, ..)| broker.clone()).collect();
+    RouteLookup {
+        revision: table.revision().map(|id| id.index),
+        route: route_json(&route_body(table, topic)),
+        writable: !writable_on.is_empty(),
+        writable_on,
+        order_entry: OrderEntry::served(table, topic),
+    }
 }
 
 fn matcher(search: &str) -> impl Fn(&[&str]) -> bool + use<> {
@@ -125,17 +66,13 @@ fn matcher(search: &str) -> impl Fn(&[&str]) -> bool + use<> {
 }
 
 /// Renders one page of a list of `total` items, of which `offset` precede the page.
-fn page(table: &RouteInfo, total: usize, offset: usize, items: impl Iterator<Item = Value>) -> Value {
-    json!({
-        "revision": table.revision().map(|id| id.index),
-        "total": total,
-        "offset": offset.min(total),
-        "items": items.take(PAGE_ITEMS).collect::<Value>(),
-    })
+fn page<T>(table: &RouteInfo, total: usize, offset: usize, items: impl Iterator<Item = T>) -> Page<T> {
+    let revision = table.revision().map(|id| id.index);
+    Page { revision, total, offset: offset.min(total), items: items.take(PAGE_ITEMS).collect() }
 }
 
 /// KV entries. The search ignores values, which may total gigabytes.
-pub(super) fn kv(table: &RouteInfo, query: &KvQuery) -> Value {
+pub(super) fn kv(table: &RouteInfo, query: &KvPageQuery) -> Page<KvEntry> {
     let matches = matcher(&query.search);
     let all = table.kv_namespaces().flat_map(|(namespace, keys)| {
         keys.iter().filter_map(move |(key, value)| Some((&**namespace, &**key, value.as_deref()?)))
@@ -155,26 +92,36 @@ pub(super) fn kv(table: &RouteInfo, query: &KvQuery) -> Value {
     });
     let items = entries.into_iter().skip(query.offset).map(|(namespace, key, value)| {
         let (shown, rest) = value.split_at(value.floor_char_boundary(VALUE_BYTES_MAX));
-        json!({"namespace": namespace, "key": key, "value": shown, "bytesLeftOut": rest.len()})
+        KvEntry {
+            namespace: namespace.into(),
+            key: key.into(),
+            value: shown.into(),
+            bytes_left_out: rest.len(),
+        }
     });
     page(table, total, query.offset, items)
 }
 
-pub(super) fn lost_topics(table: &RouteInfo, routeless: &Routeless, query: &LostTopicsQuery) -> Value {
+pub(super) fn lost_topics(
+    table: &RouteInfo,
+    routeless: &Routeless,
+    query: &LostTopicsQuery,
+) -> Page<LostTopic> {
     let matches = matcher(&query.search);
     let selects = |(topic, broker): &(Name, Name)| {
         query.broker.as_ref().is_none_or(|wanted| wanted == broker) && matches(&[topic, broker])
     };
     let by_topic = routeless.topics.chunk_by(|a, b| a.0 == b.0);
     let found: Vec<_> = by_topic.filter(|pairs| pairs.iter().any(selects)).collect();
-    let items = found.iter().skip(query.offset).map(|pairs| {
-        json!({"name": pairs[0].0, "brokers": pairs.iter().map(|(_, broker)| broker).collect::<Vec<_>>()})
+    let items = found.iter().skip(query.offset).map(|pairs| LostTopic {
+        name: pairs[0].0.clone(),
+        brokers: pairs.iter().map(|(_, broker)| broker.clone()).collect(),
     });
     page(table, found.len(), query.offset, items)
 }
 
 /// The history, newest first.
-pub(super) fn changes(table: &RouteInfo, query: &ChangesQuery) -> Value {
+pub(super) fn changes(table: &RouteInfo, query: &ChangesQuery) -> Page<SectionedRecord> {
     let matches = matcher(&query.search);
     let mut records = table.history();
     let handovers = Handovers::among(&table.history());
@@ -193,7 +140,7 @@ pub(super) fn changes(table: &RouteInfo, query: &ChangesQuery) -> Value {
             matches(&[&record.what, &record.kind, &record.peer, &revision, &explained])
         })
         .collect();
-    page(table, found.len(), query.offset, found.iter().skip(query.offset).map(|record| json!(record)))
+    page(table, found.len(), query.offset, found.into_iter().skip(query.offset))
 }
 
 /// Returns the sentence as the page shows it, if the record began a drain that still lasts and has a reason.

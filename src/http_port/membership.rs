@@ -1,14 +1,13 @@
 //! Changes of the members and transfers of leadership, for the HTTP port and for embedded nodes.
 
-use super::api::{MemberChangeRequest, MemberView};
 use super::authorize::Operator;
 use super::error::ApiError;
 use super::retirement;
+use crate::api::{MemberChangeRequest, MemberView, TransferRequest, TransferResponse};
 use crate::node::{RunningNode, cluster_events};
 use axum::extract::{ConnectInfo, State};
 use axum::{Extension, Json};
 use raft::{Member, MemberChange, NodeId, RequestError};
-use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -133,16 +132,6 @@ async fn rehearse(
         retirement::check(running, old).await?;
     }
     retirement::rehearse(running, old, successor).await
-}
-
-#[derive(Debug, Deserialize)]
-pub(super) struct TransferRequest {
-    to: Option<NodeId>,
-}
-
-#[derive(Debug, Serialize)]
-pub(super) struct TransferResponse {
-    leader: NodeId,
 }
 
 pub(super) async fn post_transfer(

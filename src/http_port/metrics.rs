@@ -13,12 +13,13 @@ pub(super) use alerts::acknowledged_at_leader;
 pub(super) use disk::DiskUsage;
 pub(super) use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
 
-use super::api::{CountsView, Readiness};
 use super::backup_schedule;
 use super::slots::ConnectionSlots;
+use crate::api::CountsView;
 use crate::liveness::Totals;
 use crate::node::RunningNode;
 use crate::node::recent_log;
+use crate::node::status::Readiness;
 use crate::rocketmq_port::ResponseTimes;
 use crate::security::access::Verdict;
 use crate::util::budget::{Budget, Budgets};

@@ -9,10 +9,9 @@
 //! - [`watch`] streams changes.
 
 mod address_server;
-pub(crate) mod api;
 pub(crate) mod authorize;
 pub(crate) mod backup;
-pub(crate) mod backup_schedule;
+mod backup_schedule;
 mod browse;
 mod cluster;
 mod controller;
@@ -20,10 +19,10 @@ mod drain;
 pub(crate) mod error;
 pub(crate) mod fleet;
 mod freshness;
-pub(crate) mod history;
+mod history;
 mod host_names;
 mod kv;
-pub(crate) mod lists;
+mod lists;
 mod member_lookups;
 pub(crate) mod membership;
 mod metrics;
@@ -31,13 +30,13 @@ mod openapi;
 mod page;
 mod replies;
 mod retirement;
+mod route;
 mod routes;
 mod server;
 mod slots;
 mod users;
 pub(crate) mod watch;
 
-pub(crate) use host_names::PROGRAM_HEADER;
 pub(crate) use member_lookups::answer_lookup;
 
 use crate::config::NodeConfig;

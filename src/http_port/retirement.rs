@@ -1,8 +1,8 @@
 //! The checks before a node's ID is retired, which cannot be undone. Raft refuses only what would cost the majority at
 //! once. These catch a mistyped ID.
 
-use super::api::{ClusterView, NodeView};
 use super::{cluster, fleet};
+use crate::api::{ClusterView, NodeView};
 use crate::namesrv::health::brokers_only_at;
 use crate::node::RunningNode;
 use raft::{Member, NodeId, Refusal, RequestError};

@@ -1,22 +1,22 @@
-//! HTTP routes and their handlers.
+//! Connects the routes of the API to their handlers.
 
-use super::api::Readiness;
-use super::freshness::Freshness;
-use super::history::{HistoryView, MarkedHistory};
 use super::metrics::{self, NodeMetrics};
 use super::replies;
 use super::{address_server, cluster, controller, drain, fleet, membership, openapi, users};
+use crate::api::{
+    ConfigView, Endpoint, Freshness, HashQuery, HistoryQuery, HistoryView, MarkedHistory, routes,
+};
 use crate::namesrv::health::SAMPLE_TOPICS;
 use crate::node::RunningNode;
+use crate::node::status::Readiness;
 use axum::Json;
 use axum::Router;
 use axum::extract::{FromRef, Query, State};
+use axum::handler::Handler;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, options, post};
+use axum::routing::{MethodFilter, on};
 use raft::util::on_thread;
-use serde::Deserialize;
-use storage::route_info::Section;
 use storage::settings::{SettingKind, Settings};
 
 /// State shared by the handlers.
@@ -32,37 +32,53 @@ impl FromRef<HttpPort> for RunningNode {
     }
 }
 
+/// Adds a route of the table to a router.
+pub(super) trait Serve<S> {
+    fn serve<In, Out, T: 'static>(self, endpoint: &Endpoint<In, Out>, handler: impl Handler<T, S>) -> Self;
+}
+
+impl<S: Clone + Send + Sync + 'static> Serve<S> for Router<S> {
+    fn serve<In, Out, T: 'static>(self, endpoint: &Endpoint<In, Out>, handler: impl Handler<T, S>) -> Self {
+        // The table has only methods that the router knows.
+        let Ok(method) = MethodFilter::try_from(endpoint.route.method.clone()) else { return self };
+        self.route(endpoint.route.path, on(method, handler))
+    }
+}
+
 pub(super) fn router(running: RunningNode, node_metrics: NodeMetrics) -> Router {
     Router::new()
-        // HAProxy checks with OPTIONS, by default on `/`.
-        .route("/", options(readyz))
-        .route("/livez", get(livez).options(livez))
-        .route("/readyz", get(readyz).options(readyz))
-        .route("/metrics", get(metrics))
-        .route("/api/v1", get(openapi::show))
-        .route("/api/v1/openapi.json", get(openapi::show))
-        .route("/api/v1/status", get(status))
-        .route("/api/v1/cluster", get(cluster::show))
-        .route("/api/v1/alerts", post(cluster::acknowledge))
-        .route("/api/v1/drain", post(drain::begin).delete(drain::end))
-        .route("/rocketmq/", get(address_server::list))
-        .route("/rocketmq/{*subgroup}", get(address_server::list))
-        .route("/api/v1/brokers", get(fleet::brokers))
-        .route("/api/v1/fleet", get(fleet::show))
-        .route("/api/v1/views", get(fleet::views))
-        .route("/api/v1/controller", get(controller::show))
-        .route("/api/v1/controller/elect", post(controller::elect))
-        .route("/api/v1/controller/import", post(controller::import))
-        .route("/api/v1/controller/maintenance", post(controller::maintain))
-        .route("/api/v1/config", get(config))
-        .route("/api/v1/log", get(async || crate::node::recent_log::RECENT.text()))
-        .route("/api/v1/history", get(history))
-        .route("/api/v1/backup", get(super::backup::get))
-        .route("/api/v1/backup/schedule", post(super::backup_schedule::report))
-        .route("/api/v1/kv", get(super::kv::all))
-        .route("/api/v1/users", get(users::list).post(users::change))
-        .route("/api/v1/members", post(membership::post_members))
-        .route("/api/v1/transfer", post(membership::post_transfer))
+        .serve(&routes::CHECK_ROOT, readyz)
+        .serve(&routes::LIVE, livez)
+        .serve(&routes::CHECK_LIVE, livez)
+        .serve(&routes::READY, readyz)
+        .serve(&routes::CHECK_READY, readyz)
+        .serve(&routes::METRICS, metrics)
+        .serve(&routes::NAMESERVERS, address_server::list)
+        .serve(&routes::NAMESERVERS_OF_SUBGROUP, address_server::list)
+        .serve(&routes::API, openapi::show)
+        .serve(&routes::OPENAPI, openapi::show)
+        .serve(&routes::STATUS, status)
+        .serve(&routes::CLUSTER, cluster::show)
+        .serve(&routes::CONTROLLER, controller::show)
+        .serve(&routes::CONFIG, config)
+        .serve(&routes::BROKERS, fleet::brokers)
+        .serve(&routes::FLEET, fleet::show)
+        .serve(&routes::VIEWS, fleet::views)
+        .serve(&routes::KV, super::kv::all)
+        .serve(&routes::HISTORY, history)
+        .serve(&routes::BACKUP, super::backup::get)
+        .serve(&routes::LOG, async || crate::node::recent_log::RECENT.text())
+        .serve(&routes::USERS, users::list)
+        .serve(&routes::CHANGE_USER, users::change)
+        .serve(&routes::CHANGE_MEMBERS, membership::post_members)
+        .serve(&routes::TRANSFER, membership::post_transfer)
+        .serve(&routes::DRAIN, drain::begin)
+        .serve(&routes::UNDRAIN, drain::end)
+        .serve(&routes::ACKNOWLEDGE, cluster::acknowledge)
+        .serve(&routes::REPORT_BACKUP, super::backup_schedule::report)
+        .serve(&routes::ELECT, controller::elect)
+        .serve(&routes::IMPORT, controller::import)
+        .serve(&routes::MAINTAIN, controller::maintain)
         .with_state(HttpPort { running, metrics: node_metrics })
 }
 
@@ -97,13 +113,7 @@ async fn metrics(State(port): State<HttpPort>) -> Response {
     }
 }
 
-#[derive(Debug, Deserialize)]
-struct StatusQuery {
-    #[serde(default)]
-    hash: bool,
-}
-
-async fn status(State(running): State<RunningNode>, Query(query): Query<StatusQuery>) -> Response {
+async fn status(State(running): State<RunningNode>, Query(query): Query<HashQuery>) -> Response {
     Json(running.status(query.hash).await).into_response()
 }
 
@@ -111,32 +121,11 @@ async fn status(State(running): State<RunningNode>, Query(query): Query<StatusQu
 async fn config(State(running): State<RunningNode>) -> Response {
     let mut cluster = running.node.table().settings().properties();
     cluster.retain(|key, _| Settings::kind(key) == SettingKind::Replicated);
-    Json(serde_json::json!({ "node": running.shown_settings, "cluster": cluster })).into_response()
+    Json(ConfigView { node: running.shown_settings.as_ref().clone(), cluster }).into_response()
 }
 
-/// Default number of records that `/api/v1/history` returns.
+/// Default number of records in a history.
 const HISTORY_LIMIT: usize = 100;
-
-#[derive(Debug, Deserialize)]
-struct HistoryQuery {
-    /// A topic, a broker name, or a broker's `ip:port`.
-    about: Option<String>,
-    /// Or a replicated setting.
-    setting: Option<String>,
-    /// Or the access key of a user.
-    user: Option<String>,
-    /// Or the name of an address view.
-    view: Option<String>,
-    /// Or `admin`, `cluster` or another section.
-    section: Option<Section>,
-    /// Or a KV entry.
-    namespace: Option<String>,
-    key: Option<String>,
-    limit: Option<usize>,
-    /// Lists all lost topics instead of the first few.
-    #[serde(default, rename = "allTopics")]
-    all_topics: bool,
-}
 
 async fn history(State(running): State<RunningNode>, Query(query): Query<HistoryQuery>) -> Response {
     // A lagging node would report existing names as unknown.

@@ -1,9 +1,8 @@
 //! `/api/v1/users`: lists and changes the users of the RocketMQ port. Responses never contain secrets.
 
-use super::api::{UserChangeRequest, UserView};
 use super::authorize::Operator;
 use super::error::ApiError;
-use super::freshness::Freshness;
+use crate::api::{Freshness, UserChangeRequest, UserView};
 use crate::node::RunningNode;
 use crate::security::credentials::secrets::SecretFile;
 use axum::extract::{Query, State};

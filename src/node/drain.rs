@@ -3,7 +3,7 @@
 
 use super::cluster_events;
 use super::running::RunningNode;
-use super::status::StatusView;
+use crate::api::StatusView;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use raft::{MemberStatus, NodeId};

@@ -5,6 +5,7 @@ pub(crate) mod acknowledgments;
 mod addresses;
 pub(crate) mod backup_file;
 pub(crate) mod cluster_events;
+pub(crate) mod cluster_view;
 pub(crate) mod data_directory;
 mod drain;
 mod error;

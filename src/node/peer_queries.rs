@@ -2,7 +2,7 @@
 //! the responder. The HTTP port may listen on loopback only.
 
 use super::running::RunningNode;
-use super::status::StatusView;
+use crate::api::StatusView;
 use crate::limits::PEER_QUERIES_MAX;
 use crate::peer_messages::{MessageKind, status_query};
 use bytes::Bytes;

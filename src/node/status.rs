@@ -1,132 +1,13 @@
-//! The status of a node.
+//! Collects the status of a node.
 
 use super::acknowledgments::Acknowledgments;
 use super::running::{RunningNode, guard_alert};
+use crate::api::{CountsView, MemberView, NodeAlert, StatusView};
 use crate::liveness::GuardStatus;
 use crate::namesrv::service::{NotReady, Ready};
-use crate::security::access::AclMode;
 use raft::util::on_thread;
-use raft::{Alert, AlertCode, AlertKey, ClusterKey, MemberStatus, Phase, Status};
-use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use raft::{Alert, AlertKey, ClusterKey, MemberStatus, Phase, Status};
 use storage::RouteInfo;
-
-/// `GET /api/v1/status`.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct StatusView {
-    /// The program version.
-    pub version: String,
-    /// The commit that the program was built from, or `unknown`.
-    pub commit: String,
-    /// The cluster version that this node has applied, which determines what it may write. See
-    /// `knownVersion`.
-    pub cluster_version: u8,
-    /// The newest cluster version that this build supports. The leader upgrades the cluster once all members
-    /// support a newer version.
-    pub known_version: u8,
-    /// This node's id.
-    pub node_id: u64,
-    /// The cluster id, in hex.
-    pub cluster_id: Option<String>,
-    /// The data directory id, in hex.
-    pub directory_id: String,
-    /// `voter` or `learner`; for a non-member, `waiting`, `removed` or `stopping`.
-    pub role: String,
-    /// Whether this node serves lookups.
-    pub ready: bool,
-    /// Why the node is not ready; empty if it is.
-    pub not_ready_because: String,
-    /// The same reason as a stable code. `None` if the node is ready, or runs a release without codes.
-    pub not_ready_code: Option<String>,
-    /// Whether the node is serving without a leader, so responses may be stale.
-    pub stale: bool,
-    /// Current term.
-    pub term: u64,
-    /// Leader of the term, when known.
-    pub leader: Option<u64>,
-    /// Whether this node is the leader and has applied the first entry of its term.
-    pub leading: bool,
-    /// Milliseconds since the last message from a leader.
-    pub since_leader_ms: Option<u64>,
-    /// Index of the last applied entry.
-    pub revision: Option<u64>,
-    /// Ids of removed members, which cannot be reused.
-    pub spent_node_ids: Vec<u64>,
-    /// Index of the last entry in the log.
-    pub last_index: Option<u64>,
-    /// Index of the last entry known to be committed.
-    pub committed_index: Option<u64>,
-    /// Entries that the leader has committed and this node has not applied.
-    pub lag_entries: u64,
-    /// Milliseconds since this node learned that the oldest unapplied entry is committed.
-    pub lag_ms: u64,
-    /// Index of the last purged entry.
-    pub purged_index: Option<u64>,
-    /// Index of the last entry in the newest snapshot.
-    pub snapshot_index: Option<u64>,
-    /// Size of the log.
-    pub log_bytes: u64,
-    /// Topics, brokers, broker groups and clusters in the tables.
-    pub counts: CountsView,
-    /// Hash of all tables at `revision`, in hex; only with `?hash=true`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub state_hash: Option<String>,
-    /// Members, voters first.
-    pub members: Vec<MemberView>,
-    /// Nodes whose tables differed from this node's at the same log index. Should always be empty.
-    pub diverged_from: Vec<u64>,
-    /// The node's alerts as a single string; empty if there are none.
-    pub alert: String,
-    /// The individual alerts.
-    pub alerts: Vec<NodeAlert>,
-    /// Keys of acknowledged cluster alerts, each with the seconds until the acknowledgment expires.
-    pub acknowledged: BTreeMap<String, u64>,
-    /// The address for clients.
-    pub client_address: Option<String>,
-    /// The address of the HTTP port.
-    pub http_address: Option<String>,
-    /// Whether the node refuses clients because it is drained or stopping.
-    pub drained: bool,
-    /// Whether the node is still catching up after startup, or lags behind the leader.
-    pub behind: bool,
-    /// Free space on the node's disk.
-    pub disk_free_bytes: Option<u64>,
-    /// Age of the newest snapshot.
-    pub snapshot_age_seconds: Option<u64>,
-    /// The `aclMode` in effect.
-    pub acl_mode: Option<AclMode>,
-    /// Whether the node has no `aclMode` of its own, and enforces because most other voters do.
-    #[serde(default)] // 0.1.4 does not send it.
-    pub acl_mode_inherited: bool,
-    /// The `aclOpenReads` in effect. `None` for releases before 0.2.0.
-    pub acl_open_reads: Option<bool>,
-    /// Equal on nodes whose HTTP ports accept the same tokens. `None` without that port, and before 0.2.0.
-    pub tokens_digest: Option<String>,
-    /// Certificate expiry times by purpose, in seconds since the Unix epoch.
-    pub certificates_not_after: BTreeMap<String, u64>,
-}
-
-/// A member of the Raft group.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct MemberView {
-    /// Node id.
-    pub id: u64,
-    /// Peer address.
-    pub address: String,
-    /// The member's data directory id, in hex.
-    pub directory_id: String,
-    /// Whether the member is a voter.
-    pub voter: bool,
-    /// Whether this node has a working connection to the member.
-    pub reachable: bool,
-    /// The newest cluster version that the member supports. Set only on the leader, while the member is
-    /// reachable.
-    pub known_version: Option<u8>,
-    /// Index of the last entry known to be replicated to the member. Set only on the leader.
-    pub matched_index: Option<u64>,
-}
 
 impl MemberView {
     /// Builds the view of a member.
@@ -169,35 +50,10 @@ impl Readiness {
     }
 }
 
-/// An alert raised by a single node.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct NodeAlert {
-    /// Identifies the alert on this node.
-    pub key: String,
-    /// A stable identifier of the cause.
-    pub(crate) code: AlertCode,
-    /// What is wrong, and what to do.
-    pub text: String,
-}
-
 impl From<Alert> for NodeAlert {
     fn from(Alert { key, text }: Alert) -> Self {
         Self { code: ClusterKey::of_node_alert(&AlertKey::decode(&key), 0).code, key, text }
     }
-}
-
-/// Sizes of the tables.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct CountsView {
-    /// Topics.
-    pub topics: usize,
-    /// Broker processes.
-    pub brokers: usize,
-    /// Broker groups.
-    pub broker_names: usize,
-    /// Clusters.
-    pub clusters: usize,
 }
 
 impl RunningNode {

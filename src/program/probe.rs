@@ -1,6 +1,7 @@
 //! `probe`: a health check for containers.
 
 use super::invocation;
+use crate::api::routes;
 use crate::cli::target::parse_address;
 use crate::cli::{Failure, http, output};
 use crate::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE};
@@ -67,7 +68,7 @@ impl Args {
 /// # Errors
 /// Fails with the node's reason if the check fails, or if the node does not respond.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
-    let path = if args.live { "/livez" } else { "/readyz" };
+    let path = if args.live { routes::LIVE.route.path } else { routes::READY.route.path };
     let timeout = Duration::from_millis(args.timeout_ms);
     let address = args.address()?;
     let response = http::send(&address, Method::GET, path, String::new(), timeout).await?;

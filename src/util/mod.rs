@@ -6,6 +6,7 @@ pub(crate) mod counter;
 pub(crate) mod dns;
 pub(crate) mod manual;
 pub(crate) mod near_miss;
+pub(crate) mod order;
 pub(crate) mod paths;
 pub(crate) mod phrases;
 pub(crate) mod platform;

@@ -1,10 +1,8 @@
 //! `controller elect`: a planned switchover, or its preview.
 
+use crate::api::{ElectRequest, GroupResult, routes};
 use crate::cli::{Failure, http, one_cluster, output, output::Format, target::Target};
 use crate::controller::Preview;
-use crate::http_port::api::{ElectRequest, GroupResult};
-use hyper::Method;
-use serde_json::json;
 use std::time::Duration;
 
 /// More than all of a node's waits for the brokers.
@@ -63,7 +61,7 @@ pub(super) async fn hand_over(broker: &str, id: i64, target: &Target) -> Result<
 async fn send(http: &str, request: ElectRequest, target: &Target) -> Result<GroupResult, Failure> {
     let timeout =
         target.timeout() + if request.fence || request.dry_run { BROKERS_WAIT } else { Duration::ZERO };
-    http::api_at(http, Method::POST, "/api/v1/controller/elect", json!(request).to_string(), timeout).await
+    http::api_at(http, &routes::ELECT.request(&request), timeout).await
 }
 
 /// Brokers copy consumer offsets on their own, and the nodes do not compare them.

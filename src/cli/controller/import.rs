@@ -1,14 +1,13 @@
 //! `controller import`: copies groups from a Java controller.
 
+use crate::api::{ImportRequest, routes};
 use crate::cli::client::Client;
 use crate::cli::one_cluster;
 use crate::cli::target::{Addresses, Target, combine_failures};
 use crate::cli::{Failure, http, output, output::Format};
 use crate::controller::{ForeignGroup, SyncStateData};
-use crate::http_port::api::{GroupResult, ImportRequest};
 use crate::remoting::protocol::body::clusters_of_cluster_info;
 use crate::remoting::wire::codes::request;
-use hyper::Method;
 use serde::Serialize;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -160,10 +159,8 @@ async fn import(
 ) -> Result<(), Failure> {
     let Some(group) = read_group(source, &row.broker, cluster).await? else { return Ok(()) };
     row.source = Some(group.clone());
-    let body =
-        json!(ImportRequest { broker: row.broker.clone(), source: group, dry_run: args.dry_run }).to_string();
-    let done: GroupResult =
-        http::api_at(at, Method::POST, "/api/v1/controller/import", body, args.target.timeout()).await?;
+    let import = ImportRequest { broker: row.broker.clone(), source: group, dry_run: args.dry_run };
+    let done = http::api_at(at, &routes::IMPORT.request(&import), args.target.timeout()).await?;
     row.result = match done.change {
         None => Verdict::Unchanged,
         Some(_) if args.dry_run => Verdict::WouldImport,

@@ -1,12 +1,11 @@
 //! `controller pause` and `exclude`, and what they share with `prepare-stop`.
 
+use crate::api::{MaintenanceAction, MaintenanceRequest, routes};
 use crate::cli::cause::Cause;
 use crate::cli::{Failure, http, one_cluster, output, output::Format, target::Target};
 use crate::controller::Maintained;
-use crate::http_port::api::{ControllerView, MaintenanceAction, MaintenanceRequest};
+use crate::controller::StatusQuery;
 use crate::util::address::is_same;
-use hyper::Method;
-use serde_json::json;
 use std::time::Duration;
 use storage::command::Name;
 use storage::directives::ALL_GROUPS;
@@ -44,7 +43,7 @@ impl Replica {
         if let Some(id) = self.id {
             return Ok((typed.into(), id));
         }
-        let view: ControllerView = http::table(target, "/api/v1/controller").await?;
+        let view = http::table(target, &routes::CONTROLLER.request(&StatusQuery::default())).await?;
         let replicas = view
             .groups
             .iter()
@@ -90,17 +89,16 @@ impl Options {
         id: Option<i64>,
     ) -> Result<Maintained, Failure> {
         let reason = self.reason.as_deref().map(Name::from);
-        let body = json!(MaintenanceRequest {
+        let request = routes::MAINTAIN.request(&MaintenanceRequest {
             action,
             broker: broker.into(),
             id,
             reason,
             undo: self.undo,
-            dry_run: self.dry_run
+            dry_run: self.dry_run,
         });
         let (member, timeout) = (http::any_member(&self.target).await?, self.target.timeout() + MASTER_WAIT);
-        http::api_at(&member.http, Method::POST, "/api/v1/controller/maintenance", body.to_string(), timeout)
-            .await
+        http::api_at(&member.http, &request, timeout).await
     }
 
     pub(super) fn print(&self, done: &Maintained) -> Result<(), Failure> {

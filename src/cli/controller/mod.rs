@@ -6,8 +6,9 @@ mod maintenance;
 mod prepare_stop;
 
 use super::{Failure, http, output, output::Format, target::Target};
+use crate::api::routes;
 use crate::controller::{GroupStatus, HiddenTopic, StatusQuery};
-use crate::http_port::api::{ControllerView, seconds};
+use crate::util::phrases::seconds;
 use maintenance::{Options, Replica};
 use std::time::Duration;
 
@@ -81,7 +82,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
 
 async fn status(name: Option<&str>, target: &Target) -> Result<(), Failure> {
     let query = StatusQuery { broker: name.map(Into::into), all_topics: target.format() == Format::Json };
-    let mut view: ControllerView = http::table(target, &query.path()).await?;
+    let mut view = http::table(target, &routes::CONTROLLER.request(&query)).await?;
     // A node of 0.1.4 ignores the query.
     view.groups.retain(|group| name.is_none_or(|name| group.broker == name));
     if let Some(name) = name.filter(|_| view.enabled && view.groups.is_empty()) {

@@ -2,11 +2,10 @@
 
 use super::elect;
 use super::maintenance::{Options, Replica};
+use crate::api::{MaintenanceAction, routes};
 use crate::cli::cause::Cause;
 use crate::cli::{Failure, http, output, output::Format};
 use crate::controller::{GroupStatus, Maintained, StatusQuery};
-use crate::http_port::api::{ControllerView, MaintenanceAction};
-use hyper::Method;
 use std::time::Duration;
 use storage::command::Name;
 use tokio::time::{Instant, sleep};
@@ -104,9 +103,8 @@ impl Stop<'_> {
     async fn group(&self) -> Result<Option<GroupStatus>, Failure> {
         let target = &self.options.target;
         let member = http::any_member(target).await?;
-        let path = StatusQuery { broker: Some(self.broker.clone()), ..StatusQuery::default() }.path();
-        let view: ControllerView =
-            http::api_at(&member.http, Method::GET, &path, String::new(), target.timeout()).await?;
+        let query = StatusQuery { broker: Some(self.broker.clone()), ..StatusQuery::default() };
+        let view = http::api_at(&member.http, &routes::CONTROLLER.request(&query), target.timeout()).await?;
         Ok(view.groups.into_iter().find(|group| group.broker == self.broker))
     }
 

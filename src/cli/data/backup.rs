@@ -2,12 +2,12 @@
 
 use super::backup_directory::BackupDirectory;
 use super::report::Report;
+use crate::api::{BackupQuery, ScheduleReport, routes};
 use crate::cli::output::{self, Format};
 use crate::cli::{Failure, arguments, http, stop_signal, target::Target, why};
-use crate::http_port::backup_schedule::ScheduleReport;
 use crate::node::backup_file::{self, PartialFile};
 use clap::Subcommand;
-use hyper::{Method, StatusCode};
+use hyper::StatusCode;
 use indicatif::{HumanBytes, ProgressBar};
 use std::fs;
 use std::io::{self, Write};
@@ -121,11 +121,11 @@ fn check_file_name(file: &Path) -> Result<(), Failure> {
 /// raises the alert.
 async fn report_to_cluster(args: &Args, stored: bool) {
     let Some(max_age) = args.alert_after else { return };
-    let body = serde_json::json!(ScheduleReport { max_age_seconds: max_age.as_secs(), stored }).to_string();
+    let request =
+        routes::REPORT_BACKUP.request(&ScheduleReport { max_age_seconds: max_age.as_secs(), stored });
     let timeout = args.target.timeout_or(REPORT_TIMEOUT);
     let send = async |address: &str| {
-        let path = "/api/v1/backup/schedule";
-        let sent = http::api::<ScheduleReport>(address, Method::POST, path, body.clone(), timeout).await;
+        let sent = http::api(address, &request, timeout).await;
         sent.map_err(|failure| match failure.http_status {
             Some(StatusCode::NOT_FOUND) => {
                 Failure::refused(format!("{address} is too old for --alert-after"))
@@ -186,7 +186,7 @@ async fn save(
 ) -> Result<(BackupHead, RouteInfo), Failure> {
     let unwritable = |error: io::Error| Failure::refused(format!("cannot write {}: {error}", stem.display()));
     let download = PartialFile::create(stem).map_err(unwritable)?;
-    let path = format!("/api/v1/backup?stale={}", args.stale);
+    let path = routes::BACKUP.request(&BackupQuery { stale: args.stale }).target;
     let timeout = args.target.timeout_or(CHUNK_TIMEOUT);
     let fetch = async |address: &str| {
         download.file.set_len(0).map_err(unwritable)?;

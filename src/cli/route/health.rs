@@ -2,21 +2,19 @@
 //! comes from a Java nameserver. Only a node's HTTP port reports the other marks.
 
 use super::items;
+use crate::api::{FleetQuery, FleetView, Freshness, MarkedName, routes};
 use crate::cli::http::{self, Located};
 use crate::cli::target::Target;
-use crate::http_port::fleet::FleetView;
-use crate::http_port::history::MarkedName;
 use crate::namesrv::health::{Mark, OrderEntry, Unlisted};
-use hyper::Method;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::command::PERM_WRITE;
 
 /// Fetches the marked broker names that host a topic.
 pub(super) async fn fetch_marked(node: &Located, topic: &str, target: &Target) -> Option<FleetView> {
-    let topic: String = form_urlencoded::byte_serialize(topic.as_bytes()).collect();
-    let path = format!("/api/v1/fleet?marked=true&topic={topic}");
-    http::api_at(&node.http, Method::GET, &path, String::new(), target.timeout() / 2).await.ok()
+    let query = FleetQuery { topic: Some(topic.to_owned()), ..FleetQuery::MARKED };
+    let request = routes::FLEET.request(&(query, Freshness::default()));
+    http::api_at(&node.http, &request, target.timeout() / 2).await.ok()
 }
 
 pub(super) struct RouteHealth {

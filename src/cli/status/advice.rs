@@ -1,6 +1,6 @@
 //! What an operator should still do, although nothing has failed.
 
-use crate::http_port::api::ClusterView;
+use crate::api::ClusterView;
 use std::collections::BTreeMap;
 
 /// Fewer voters tolerate no failure.

@@ -1,12 +1,11 @@
 //! The part of `status` that reports the health of brokers and topics.
 
+use crate::api::{FleetQuery, FleetView, Freshness, routes};
 use crate::cli::cause::Cause;
 use crate::cli::target::Target;
 use crate::cli::{Failure, http, output};
-use crate::http_port::fleet::FleetView;
 use crate::namesrv::health::LostTopics;
 use crate::util::phrases::counted;
-use hyper::Method;
 use serde_json::{Value, json};
 use std::io;
 
@@ -25,8 +24,8 @@ impl BrokerHealth {
     pub(super) async fn fetch(nodes: &[String], target: &Target) -> Self {
         let mut reason = None;
         for http in nodes {
-            let path = "/api/v1/fleet?marked=true";
-            let why = match http::api_at(http, Method::GET, path, String::new(), target.timeout()).await {
+            let request = routes::FLEET.request(&(FleetQuery::MARKED, Freshness::default()));
+            let why = match http::api_at(http, &request, target.timeout()).await {
                 Ok(fleet) => return Self::Known(fleet),
                 Err(failure) => failure.message,
             };

@@ -13,7 +13,7 @@ use storage::route_info::Given;
 const STOPPING: &str = "stopping";
 
 /// The parameters of `GET /api/v1/controller`.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct StatusQuery {
     pub(crate) broker: Option<Name>,
@@ -22,16 +22,6 @@ pub(crate) struct StatusQuery {
 }
 
 impl StatusQuery {
-    #[cfg(feature = "cli")]
-    pub(crate) fn path(&self) -> String {
-        let mut query = form_urlencoded::Serializer::new(String::new());
-        query.extend_pairs(self.broker.iter().map(|broker| ("broker", broker)));
-        format!(
-            "/api/v1/controller?{}",
-            query.append_pair("allTopics", &self.all_topics.to_string()).finish()
-        )
-    }
-
     pub(in crate::controller) fn topics_max(&self) -> usize {
         if self.all_topics { usize::MAX } else { NAMED_MAX }
     }

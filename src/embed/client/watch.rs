@@ -3,12 +3,12 @@
 mod opening;
 
 use super::Client;
+use crate::api::WatchEvent;
 use crate::client::http::Download;
 use crate::client::locate::Located;
 use crate::client::subscription::{Interruption, Subscription};
 use crate::embed::nameservers::TOTAL_TIMEOUT;
 use crate::embed::{Changes, Error, Event, Watch};
-use crate::http_port::watch::WatchEvent;
 use futures_util::stream;
 use opening::{Opening, Refusal, SILENCE_MAX};
 use raft::util::spawn;

@@ -1,8 +1,7 @@
 //! Turns events into sentences.
 
-use crate::http_port::api::seconds;
 use crate::namesrv::event_log::describe_conflict;
-use crate::util::phrases::{counted, first_of};
+use crate::util::phrases::{counted, first_of, seconds};
 use storage::command::{
     Cause, ClusterEvent, MemberAction, Name, PERM_READ, PERM_WRITE, QueueConfig, Suspension, SuspensionCause,
     UnlistedMappings,

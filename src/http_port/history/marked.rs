@@ -1,43 +1,12 @@
 //! The history of a topic or broker, together with its health.
 
-use super::{HistoryView, Subject};
-use crate::namesrv::health::{
-    self, GroupHealth, LostTopics, Mark, Observations, OrderEntry, Routeless, Unlisted,
-};
+use super::Subject;
+use crate::api::{HistoryView, MarkedHistory, MarkedName};
+use crate::namesrv::health::{self, GroupHealth, Observations, OrderEntry, Routeless, Unlisted};
 use crate::util::address::is_same;
 use crate::util::near_miss::suggestion;
 use crate::util::phrases::first_of;
-use serde::{Deserialize, Serialize};
 use storage::RouteInfo;
-use storage::command::Name;
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct MarkedHistory {
-    #[serde(flatten)]
-    pub(crate) history: HistoryView,
-    /// The marked broker names among the subject and those that host it.
-    #[serde(default)]
-    pub(crate) marked: Vec<MarkedName>,
-    /// For a topic: whether it has a writable queue.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) writable: Option<bool>,
-    /// For a topic or a broker name: where the topic, or which topics, are routed although the master lacks them.
-    #[serde(default)]
-    pub(crate) unlisted: Vec<Unlisted>,
-    /// For a lost broker name: the topics that have had no route since.
-    #[serde(default)]
-    pub(crate) lost_topics: LostTopics,
-    /// For a topic whose route has one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) order_entry: Option<OrderEntry>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct MarkedName {
-    pub(crate) broker: Name,
-    pub(crate) marks: Vec<Mark>,
-}
 
 impl MarkedHistory {
     /// Names at most `names_max` of the `routeless` topics.

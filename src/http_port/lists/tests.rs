@@ -17,7 +17,7 @@ fn column<'a>(page: &'a Value, field: &str) -> Vec<&'a str> {
 }
 
 fn topic_page(fleet: &Fleet, query: &str) -> Value {
-    topics::list(&fleet.table, &parse(query).unwrap())
+    json!(topics::list(&fleet.table, &parse(query).unwrap()))
 }
 
 fn drained_fleet() -> Fleet {
@@ -124,14 +124,14 @@ fn topics_and_routes_report_their_health() {
     assert_eq!(column(&page, "class"), ["retry", "system", "user", "user"]);
     assert_eq!([&page["items"][2]["writable"], &page["items"][3]["writable"]], [false, true]);
     for (topic, writable) in [("only-a", false), ("shared", true), ("unknown", false)] {
-        assert_eq!(route(&fleet.table, topic)["writable"], writable, "{topic}");
+        assert_eq!(route(&fleet.table, topic).writable, writable, "{topic}");
     }
 }
 
 #[test]
 fn changes_are_filtered_by_section() {
     let fleet = drained_fleet();
-    let page = |query: &str| changes(&fleet.table, &parse(query).unwrap());
+    let page = |query: &str| json!(changes(&fleet.table, &parse(query).unwrap()));
     assert_eq!(column(&page("sections=admin,cluster"), "what"), ["a drained"]);
     assert_eq!(column(&page("sections="), "section")[..2], ["admin", "brokers"]);
     assert_eq!(page("sections=brokers&offset=1")["offset"], 1);
@@ -146,7 +146,7 @@ fn kv_entries_are_sorted_across_pages() {
         let (namespace, key) = (format!("n{}", number % 2).into(), format!("k{number}").into());
         fleet.apply(Change::PutKv(PutKv { namespace, key, value: Some("v".into()) }));
     }
-    let page = |query: &str| kv(&fleet.table, &parse(query).unwrap());
+    let page = |query: &str| json!(kv(&fleet.table, &parse(query).unwrap()));
     assert_eq!(column(&page(""), "key")[..2], ["k0", "k10"]);
     assert_eq!(column(&page("sort=namespace"), "key")[..2], ["k0", "k2"]);
     assert_eq!(column(&page("sort=key&descending=true&offset=58"), "key"), ["k1", "k0"]);

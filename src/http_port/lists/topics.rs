@@ -1,49 +1,16 @@
 //! The list of topics: filters, sorting and paging, in one scan of the table.
 
-use super::order::{directed, first, natural};
 use super::{PAGE_ITEMS, matcher, page};
-use crate::http_port::api::route_body;
+use crate::api::{Page, TopicColumn, TopicSummary, TopicsQuery};
+use crate::http_port::route::route_body;
 use crate::namesrv::health::{TopicClass, is_writable};
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use crate::util::order::{directed, first, natural};
 use std::cmp::Ordering;
 use storage::RouteInfo;
 use storage::route_info::TopicRow;
 use twox_hash::XxHash3_64;
 
-/// Selects a page of topics. Pages start after a topic, so that nodes with different tables can be compared.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
-pub(in crate::http_port) struct TopicsQuery {
-    search: String,
-    /// The name of the previous page's last topic.
-    after: Option<String>,
-    /// That topic's value in the `sort` column.
-    after_value: i64,
-    /// Without it, topics are sorted by the bytes of their names.
-    sort: Option<Column>,
-    descending: bool,
-    hide_system: bool,
-    hide_retry: bool,
-    /// Selects only topics without a writable queue.
-    unwritable: bool,
-    /// Selects only the topics on this broker name.
-    broker: Option<String>,
-}
-
-/// A column to sort by. Topics with equal values are in the natural order of their names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-enum Column {
-    Name,
-    BrokerNames,
-    ReadQueues,
-    WriteQueues,
-    /// 0 or 1.
-    Writable,
-}
-
-impl Column {
+impl TopicColumn {
     fn value(self, table: &RouteInfo, topic: TopicRow<'_>) -> i64 {
         match self {
             Self::Name => 0,
@@ -73,13 +40,13 @@ impl TopicsQuery {
     fn compare(&self, a: SortKey<'_>, b: SortKey<'_>) -> Ordering {
         match self.sort {
             None => directed(a.1.cmp(b.1), self.descending),
-            Some(Column::Name) => directed(natural(a.1, b.1), self.descending),
+            Some(TopicColumn::Name) => directed(natural(a.1, b.1), self.descending),
             Some(_) => directed(a.0.cmp(&b.0), self.descending).then_with(|| natural(a.1, b.1)),
         }
     }
 }
 
-pub(super) fn list(table: &RouteInfo, query: &TopicsQuery) -> Value {
+pub(super) fn list(table: &RouteInfo, query: &TopicsQuery) -> Page<TopicSummary> {
     let matches = matcher(&query.search);
     let cursor = query.after.as_deref().map(|name| (query.after_value, name));
     let (mut total, mut offset) = (0, 0);
@@ -97,15 +64,14 @@ pub(super) fn list(table: &RouteInfo, query: &TopicsQuery) -> Value {
     page(table, total, offset, topics.into_iter().map(|(_, topic)| item(table, topic)))
 }
 
-/// Equal digests mean that clients get the same route.
-fn item(table: &RouteInfo, topic: TopicRow<'_>) -> Value {
-    json!({
-        "name": topic.name,
-        "brokerNames": topic.ids.len(),
-        "readQueues": Column::ReadQueues.value(table, topic),
-        "writeQueues": Column::WriteQueues.value(table, topic),
-        "routeDigest": format!("{:016x}", XxHash3_64::oneshot(&route_body(table, topic.name))),
-        "writable": is_writable(table, topic),
-        "class": TopicClass::of(table, topic.name),
-    })
+fn item(table: &RouteInfo, topic: TopicRow<'_>) -> TopicSummary {
+    TopicSummary {
+        name: topic.name.clone(),
+        broker_names: topic.ids.len(),
+        read_queues: TopicColumn::ReadQueues.value(table, topic),
+        write_queues: TopicColumn::WriteQueues.value(table, topic),
+        route_digest: format!("{:016x}", XxHash3_64::oneshot(&route_body(table, topic.name))),
+        writable: is_writable(table, topic),
+        class: TopicClass::of(table, topic.name),
+    }
 }

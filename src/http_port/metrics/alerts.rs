@@ -1,9 +1,9 @@
 //! This node's unacknowledged alerts, by the code that they have in `status`.
 
 use super::out::MetricWriter;
-use crate::http_port::api::explained;
 use crate::node::RunningNode;
 use crate::node::acknowledgments::Acknowledgments;
+use crate::node::cluster_view::explained;
 use raft::{AlertCode, AlertKey, ClusterKey, NodeId, Status};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,5 +1,5 @@
 use super::*;
-use crate::http_port::api::StatusView;
+use crate::api::StatusView;
 use crate::liveness::GuardStatus;
 use raft::{LeaderState, Phase};
 

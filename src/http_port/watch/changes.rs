@@ -1,6 +1,7 @@
 //! The typed events that Rust programs get from a watch.
 
-use crate::http_port::history::{Handovers, RecordView};
+use crate::api::RecordView;
+use crate::http_port::history::Handovers;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use storage::controller::{Election, GroupChange};

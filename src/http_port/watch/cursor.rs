@@ -1,11 +1,12 @@
 //! Turns the history into the events of an HTTP watch. A cursor holds neither a table nor a queue, so a slow
 //! client just falls behind.
 
+use super::START_OVER;
 use super::changes::Event;
-use super::event::{START_OVER, WatchEvent};
 use super::feed::Feed;
-use crate::http_port::api::{route_body, route_json};
-use crate::http_port::history::{Handovers, RecordView, Subject};
+use crate::api::{RecordView, WatchEvent};
+use crate::http_port::history::{Handovers, Subject};
+use crate::http_port::route::{route_body, route_json};
 use storage::route_info::{AuditRecord, may_lack_topics};
 use storage::{Position, RouteInfo};
 use twox_hash::XxHash3_128;

@@ -3,35 +3,31 @@
 
 mod changes;
 mod cursor;
-mod event;
 mod feed;
 
 pub use changes::{Changes, Event};
-use event::START_OVER;
-pub(crate) use event::WatchEvent;
 pub(crate) use feed::Feed;
 use raft::util::spawn;
 
 use super::error::ApiError;
+use super::routes::Serve;
 use super::slots::HandlerGuard;
+use crate::api::{PROGRESS_INTERVAL, WatchEvent, WatchQuery, routes};
 use axum::body::Body;
 use axum::extract::{Query, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
 use axum::{Extension, Router};
 use cursor::Cursor;
 use raft::Node;
-use serde::Deserialize;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Interval between progress events. A client that receives nothing for much longer can assume that the node
-/// is gone.
-pub(crate) const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
+/// The advice when no node can resume a watch.
+const START_OVER: &str = "read the state again and watch from its revision";
 /// Timeout for the read barrier.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Minimum delay between polls of the tables, so that the cost of a watch does not depend on the write rate.
@@ -48,19 +44,7 @@ struct Watches {
 /// Watches hold their slots, so they may use only half of them. Probes and scrapes need the rest.
 pub(super) fn router(node: Node, slots: usize) -> Router {
     let permits = Arc::new(Semaphore::new(slots / 2));
-    Router::new().route("/api/v1/watch", get(open)).with_state(Watches { node, permits })
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-struct WatchQuery {
-    /// The last revision that the client has seen. Defaults to the current one.
-    from: Option<u64>,
-    /// The cluster that `from` refers to.
-    cluster_id: Option<String>,
-    topic: Option<String>,
-    #[serde(default)]
-    typed: bool,
+    Router::new().serve(&routes::WATCH, open).with_state(Watches { node, permits })
 }
 
 async fn open(

@@ -1,10 +1,10 @@
 //! Compares this node's `aclMode` with those of the other members, because one node that admits an unsigned change admits
 //! it for all. A node without a mode of its own enforces while most other voters do, and any difference raises an alert.
 
+use crate::api::StatusView;
 use crate::namesrv::service::Preparation;
 use crate::node::RunningNode;
 use crate::node::data_directory::{INHERITED_ACL_FILE, replace_file};
-use crate::node::status::StatusView;
 use crate::security::access::{AclMode, Inherited};
 use raft::util::{join_all, on_thread};
 use raft::{AlertKey, NodeId, Phase};

@@ -2,7 +2,8 @@
 //! have differed, or the file has changed since its import. An operator decides, so nothing here changes an entry.
 
 use super::kv_import::is_import;
-use crate::config::kv_file::{KvConfigFile, Namespaces};
+use crate::api::Namespaces;
+use crate::config::kv_file::KvConfigFile;
 use crate::node::RunningNode;
 use crate::node::data_directory::{KV_IMPORTED_FILE, replace_file};
 use crate::util::text::shell_word;

@@ -5,11 +5,10 @@
 //! Each step is derived from the leader's membership alone, so a pod that restarts halfway resumes where it
 //! left off.
 
+use crate::api::{MemberChangeRequest, MemberView, StatusView, routes};
 use crate::client::{Identity, http, within};
 use crate::config::{Config, POD_ID_STEP};
-use crate::http_port::api::MemberChangeRequest;
 use crate::node::RunError;
-use crate::node::status::{MemberView, StatusView};
 use crate::util::dns;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -116,7 +115,8 @@ impl Pod {
     async fn leader(&self) -> Option<(&str, StatusView)> {
         let mut asked = FuturesUnordered::new();
         for address in &self.http_addresses {
-            let status = self.send(address, Method::GET, "/api/v1/status", String::new(), STATUS_TIMEOUT);
+            let status =
+                self.send(address, Method::GET, routes::STATUS.route.path, String::new(), STATUS_TIMEOUT);
             asked.push(async move { (address, status.await) });
         }
         while let Some((address, answer)) = asked.next().await {
@@ -132,7 +132,8 @@ impl Pod {
 
     async fn request(&self, leader: &str, change: &MemberChangeRequest) -> Result<(), String> {
         let body = serde_json::to_string(change).map_err(|e| e.to_string())?;
-        self.send(leader, Method::POST, "/api/v1/members", body.clone(), CHANGE_TIMEOUT).await?;
+        self.send(leader, Method::POST, routes::CHANGE_MEMBERS.route.path, body.clone(), CHANGE_TIMEOUT)
+            .await?;
         tracing::info!("the leader changed the members as this pod asked: {body}");
         Ok(())
     }

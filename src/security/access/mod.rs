@@ -1,7 +1,7 @@
-//! Access control for the RocketMQ port, the HTTP port's token rule, and the audit log.
+//! Access control for the RocketMQ port, and the audit log.
 //!
 //! [`AccessRules::check`] is a pure function of the peer's address ([`Networks`]), the request's
-//! [`signature`], and the users in the tables. `needs_token` determines which HTTP requests require a token.
+//! [`signature`], and the users in the tables.
 //! [`AuditLog`] keeps this node's records, including those for the HTTP port.
 
 mod audit;
@@ -20,7 +20,6 @@ pub(crate) use writers::KnownWriters;
 use crate::remoting::protocol::is_designated_election;
 use crate::remoting::request_kinds::{Effect, RequestKind};
 use crate::remoting::wire::RemotingCommand;
-use hyper::Method;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 use storage::RouteInfo;
@@ -205,20 +204,4 @@ pub(crate) fn writes(request_code: i32) -> bool {
 /// Whether a request with this code may change the tables.
 pub(crate) fn is_change(request_code: i32) -> bool {
     RequestKind::of(request_code).effect != Effect::Read
-}
-
-/// Whether an HTTP request needs a token. `path` may include a query.
-pub(crate) fn needs_token(method: &Method, path: &str) -> bool {
-    // A backup contains the users' secrets, and the others reveal who does what.
-    const PRIVATE_PATHS: [&str; 4] = ["/api/v1/backup", "/api/v1/log", "/api/v1/users", "/api/v1/requests"];
-    !matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)
-        || PRIVATE_PATHS.iter().any(|private| path.starts_with(private))
-}
-
-/// Whether an HTTP request reads what [`AccessRules::refuses_unsigned_reads`] protects. `path` may include a query.
-pub(crate) fn reads_tables(path: &str) -> bool {
-    // Commands and pods need the nodes' status, and a load balancer needs the masters.
-    const OPEN: [&str; 4] = ["openapi.json", "status", "cluster", "controller"];
-    let route = path.split('?').next().and_then(|path| path.strip_prefix("/api/v1/"));
-    route.is_some_and(|route| !OPEN.contains(&route))
 }

@@ -3,12 +3,12 @@
 use super::cluster::Nodes;
 use super::history::Slot;
 use super::nemesis::Kind;
+use crate::api::ClusterView;
 use crate::cli::Failure;
 use crate::cli::client::Client;
 use crate::cli::http::{self, Located};
 use crate::cli::survey::Survey;
 use crate::cli::target::Target;
-use crate::http_port::api::ClusterView;
 use raft::util::join_all;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -3,8 +3,8 @@
 use super::cluster::Target;
 use super::history::{Micros, Record, Role, Slot, Status};
 use super::recorder::{Recorder, lock};
+use crate::api::StatusView;
 use crate::cli::http;
-use crate::http_port::api::StatusView;
 use raft::AlertKey;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -16,7 +16,12 @@ fn head(node: &Node, method: &str, path: &str) -> Vec<String> {
 
 /// Every string in the server's source that looks like a path. An axum router cannot list its routes.
 fn paths_in_source() -> BTreeSet<String> {
-    let source: String = files("src/http_port", ".rs").iter().map(|path| read(path)).collect();
+    let source: String = ["src/api", "src/http_port"]
+        .map(|folder| files(folder, ".rs"))
+        .concat()
+        .iter()
+        .map(|path| read(path))
+        .collect();
     let strings = source.split("\"/").skip(1).map(|rest| rest.split('"').next().unwrap());
     let is_path = |text: &&str| text.chars().all(|c| c.is_ascii_alphanumeric() || "/-_.{*}".contains(c));
     strings.filter(is_path).map(|path| format!("/{}", path.replace('*', ""))).collect()

@@ -1,12 +1,12 @@
 //! One attempt to open a watch at one node.
 
+use crate::api::PROGRESS_INTERVAL;
 use crate::client::http::Download;
 use crate::client::locate::{Located, Locator, NotLocated};
 use crate::client::settings_of;
 use crate::embed::Error;
 use crate::embed::client::{Client, command};
 use crate::embed::nameservers::ATTEMPT_TIMEOUT;
-use crate::http_port::watch::PROGRESS_INTERVAL;
 use crate::remoting::protocol::ADDRESSES_ONLY;
 use crate::remoting::wire::codes::request;
 use hyper::StatusCode;

@@ -10,10 +10,9 @@ pub(super) use commands::Commands;
 pub(super) use network::{Link, Links};
 
 use super::history::Slot;
+use crate::api::{MemberChangeRequest, routes};
 use crate::cli::http;
 use crate::config::HTTP_PORT_DISTANCE;
-use crate::http_port::api::{MemberChangeRequest, MemberView};
-use hyper::Method;
 use rustix::process::Signal;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -113,22 +112,20 @@ impl Target {
         };
         let (old, id, address) = children.renumber(slot);
         children.start(slot)?;
-        let body = serde_json::to_string(&MemberChangeRequest::Replace {
+        let request = routes::CHANGE_MEMBERS.request(&MemberChangeRequest::Replace {
             old,
             id,
             address,
             force: false,
             dry_run: false,
         });
-        let body = body.map_err(|e| e.to_string())?;
         let members = children.addresses(HTTP_PORT_DISTANCE);
         let member = &members[slot % members.len()];
         let deadline = Instant::now() + REPLACE_WAIT;
         loop {
             // The request resumes an interrupted replacement, and fails until the new node is listening.
-            let request = http::api_at(member, Method::POST, "/api/v1/members", body.clone(), REPLACE_WAIT);
-            match request.await.map(drop::<Vec<MemberView>>) {
-                Ok(()) => {
+            match http::api_at(member, &request, REPLACE_WAIT).await {
+                Ok(_) => {
                     // Each node reserves disk space, so a long run would fill the disk with the data of
                     // former members.
                     drop(std::fs::remove_dir_all(children.data_of(old)));

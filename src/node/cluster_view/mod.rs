@@ -1,28 +1,13 @@
 //! The cluster view, assembled from each node's status. Alerts are deduplicated across the nodes that report
 //! them.
 
-use super::alerts::AlertView;
-use super::{explained, links};
-use crate::node::status::MemberView;
-use crate::node::status::StatusView;
+pub(crate) mod explained;
+mod links;
+
+use crate::api::{AlertView, ClusterView, MemberView, NodeView, StatusView};
 use crate::util::text::shell_word;
 use raft::{AlertCode, AlertKey, ClusterKey};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-
-/// `GET /api/v1/cluster`, and `status --json`.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct ClusterView {
-    /// Whether there are no unacknowledged alerts.
-    pub healthy: bool,
-    /// How many more voters can fail without losing the quorum.
-    pub failure_tolerance: usize,
-    /// One alert per cause.
-    pub alerts: Vec<AlertView>,
-    /// Sorted by id.
-    pub nodes: Vec<NodeView>,
-}
 
 impl ClusterView {
     /// Builds the view from the nodes' responses. `further` holds alerts that only the caller can detect.
@@ -64,28 +49,6 @@ impl ClusterView {
             format!("stopping node {id} would lose the majority and block all writes, because {cause}")
         })
     }
-}
-
-/// A node with its status, or the reason the status is unavailable.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct NodeView {
-    /// Node id.
-    pub id: u64,
-    /// Whether the node is a voter.
-    pub voter: bool,
-    /// The client address, once published.
-    pub client_address: Option<String>,
-    /// The HTTP address, once published.
-    pub http_address: Option<String>,
-    /// The peer address; `None` if the node is not a member.
-    pub peer_address: Option<String>,
-    /// Why the status is unavailable.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub error: Option<String>,
-    /// The status that the node reported.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub status: Option<StatusView>,
 }
 
 impl NodeView {
@@ -261,7 +224,7 @@ fn same_address(a: &StatusView, b: &StatusView) -> Option<AlertView> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::status::NodeAlert;
+    use crate::api::NodeAlert;
 
     /// Applies `change` to five healthy voters. Returns the alert keys and the failure tolerance.
     fn of(change: impl Fn(&mut StatusView)) -> (String, usize) {

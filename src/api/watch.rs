@@ -1,11 +1,25 @@
 //! Watch events and their encoding as server-sent events.
 
-use crate::http_port::history::RecordView;
+use super::RecordView;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use std::time::Duration;
 
-/// The advice when no node can resume a watch.
-pub(super) const START_OVER: &str = "read the state again and watch from its revision";
+/// Interval between progress events. A client that receives nothing for much longer can assume that the node
+/// is gone.
+pub(crate) const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct WatchQuery {
+    /// The last revision that the client has seen. Defaults to the current one.
+    pub(crate) from: Option<u64>,
+    /// The cluster that `from` refers to.
+    pub(crate) cluster_id: Option<String>,
+    pub(crate) topic: Option<String>,
+    #[serde(default)]
+    pub(crate) typed: bool,
+}
 
 /// The data of one server-sent event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,7 +29,7 @@ pub(crate) enum WatchEvent {
     Start { revision: u64, node: u64, cluster_id: String },
     /// The changes in one revision. If `incomplete` is set, some may be missing from the list.
     Changes { revision: u64, changes: Vec<RecordView>, incomplete: bool },
-    /// In place of `Changes`, for a Rust client. Each is an encoded [`Event`](super::Event).
+    /// In place of `Changes`, for a Rust client. Each is an encoded [`Event`](crate::Event).
     Events { revision: u64, events: Vec<Value>, incomplete: bool },
     /// The route of the watched topic as clients receive it; null if there is none.
     Route { revision: u64, topic: String, route: Value },
@@ -41,7 +55,7 @@ impl WatchEvent {
     }
 
     /// The JSON contains no line breaks, so a crafted name cannot forge an event.
-    pub(super) fn encode(&self) -> String {
+    pub(crate) fn encode(&self) -> String {
         let data = serde_json::to_value(self).unwrap_or_default();
         let name = data["event"].as_str().unwrap_or_default();
         let id = self.resume_from().map_or_else(String::new, |revision| format!("id: {revision}\n"));

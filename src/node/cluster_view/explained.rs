@@ -4,7 +4,7 @@
 //! counts them until an operator acknowledges the absence that `status` shows in their place.
 
 use super::links::fails;
-use crate::node::status::StatusView;
+use crate::api::StatusView;
 use raft::{AlertCode, AlertKey, AlertSubject, ClusterKey, NodeId};
 
 /// Returns whether `statuses` show the cause of an alert of `reporter`.

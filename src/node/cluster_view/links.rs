@@ -1,6 +1,6 @@
 //! What the nodes' alerts about their links mean for the cluster.
 
-use crate::node::status::StatusView;
+use crate::api::StatusView;
 use raft::{AlertKey, NodeId};
 
 pub(super) fn fails(from: &StatusView, to: NodeId) -> bool {

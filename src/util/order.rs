@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 const BATCH_ITEMS: usize = 1_024;
 
 /// Compares runs of digits by value and ignores ASCII case, so `broker-2` precedes `Broker-10`. Ties are broken
-/// by bytes. The page merges lists from several nodes, so `page/order.js` must define the same order.
+/// by bytes. The page merges lists from several nodes, so its `order.js` must define the same order.
 pub(crate) fn natural(a: &str, b: &str) -> Ordering {
     let (mut left, mut right) = (a.as_bytes(), b.as_bytes());
     while let (Some((x, left_rest)), Some((y, right_rest))) = (left.split_first(), right.split_first()) {
@@ -31,12 +31,12 @@ fn take_number<'a>(text: &mut &'a [u8]) -> &'a [u8] {
     &digits[digits.iter().take_while(|digit| **digit == b'0').count()..]
 }
 
-pub(super) fn directed(order: Ordering, descending: bool) -> Ordering {
+pub(crate) fn directed(order: Ordering, descending: bool) -> Ordering {
     if descending { order.reverse() } else { order }
 }
 
 /// Returns the `count` smallest items, sorted. Takes linear time, and memory in proportion to `count`.
-pub(super) fn first<T>(
+pub(crate) fn first<T>(
     items: impl Iterator<Item = T>,
     count: usize,
     compare: impl Fn(&T, &T) -> Ordering,

@@ -1,6 +1,6 @@
-//! Changes to the members of the Raft group.
+//! Operations on the nodes: changes of the members, transfers of leadership, and drains.
 
-use raft::{Member, MemberChange};
+use raft::{Member, MemberChange, NodeId};
 use serde::{Deserialize, Serialize};
 use std::ops::Not;
 
@@ -67,4 +67,22 @@ impl From<MemberChangeRequest> for MemberChange {
             }
         }
     }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct TransferRequest {
+    pub(crate) to: Option<NodeId>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct TransferResponse {
+    pub(crate) leader: NodeId,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct DrainRequest {
+    /// Drain even if no other node is ready.
+    #[serde(default)]
+    pub(crate) force: bool,
 }

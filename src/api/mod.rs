@@ -26,7 +26,7 @@ pub(crate) use controller::*;
 pub use history::HistoryView;
 pub(crate) use history::*;
 pub(crate) use members::*;
-pub(crate) use request::{Endpoint, Request, Route};
+pub(crate) use request::{Endpoint, Raw, Request, Route};
 pub(crate) use settings::*;
 pub use status::StatusView;
 pub(crate) use status::*;

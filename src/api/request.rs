@@ -22,6 +22,9 @@ pub(crate) struct Endpoint<In, Out> {
     pub(super) types: PhantomData<fn(In) -> Out>,
 }
 
+/// A response that is not one JSON document of a Rust type: text, a file or a stream.
+pub(crate) enum Raw {}
+
 /// An encoded request, whose response is an `Out`.
 pub(crate) struct Request<Out> {
     pub(crate) method: Method,
@@ -29,6 +32,13 @@ pub(crate) struct Request<Out> {
     pub(crate) target: String,
     pub(crate) body: String,
     response: PhantomData<fn() -> Out>,
+}
+
+impl<Out> Request<Out> {
+    /// Returns the same request, for a caller that takes the response as it is.
+    pub(crate) fn raw(self) -> Request<Raw> {
+        Request { method: self.method, target: self.target, body: self.body, response: PhantomData }
+    }
 }
 
 impl<In: Serialize, Out> Endpoint<In, Out> {

@@ -6,9 +6,6 @@ use crate::security::access::{AuditQuery, RequestRecord};
 use hyper::Method;
 use std::marker::PhantomData;
 
-/// A response that is not one JSON document of a Rust type: text, a file or a stream.
-pub(crate) enum Raw {}
-
 /// A row has the route's name, its method and path, who may call it, and the types of its request and response.
 macro_rules! routes {
     ($($name:ident: $method:ident $path:literal, $access:ident, $in:ty => $out:ty;)*) => {

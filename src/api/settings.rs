@@ -1,23 +1,23 @@
 //! The settings of the cluster and of one node.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct SettingsView {
     pub(crate) cluster: Vec<ClusterSetting>,
     pub(crate) node: Vec<NodeSetting>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ClusterSetting {
-    pub(crate) name: &'static str,
+    pub(crate) name: String,
     pub(crate) value: Option<String>,
-    pub(crate) default: &'static str,
-    pub(crate) help: Option<&'static str>,
+    pub(crate) default: String,
+    pub(crate) help: Option<String>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct NodeSetting {
     pub(crate) name: String,
     pub(crate) value: String,

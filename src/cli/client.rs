@@ -3,17 +3,11 @@
 use super::cause::Cause;
 use super::target::HTTP_SCHEME;
 use super::{Failure, identity};
-use crate::client::{Connection, settings_of, within};
-use crate::limits::CLIENT_REPLY_BYTES_MAX;
-use crate::namesrv::operations::is_dry_run;
-use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
-use crate::remoting::protocol::{ADDRESSES_ONLY, ReadMode, remarks};
+use crate::client::{CallError, Connection, settings_of};
+use crate::remoting::protocol::{ADDRESSES_ONLY, ReadMode};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request, result};
-use crate::security::access::{explained, is_change};
-use crate::util::dns;
 use bytes::Buf;
-use std::io::ErrorKind;
 use std::time::Duration;
 
 /// A connection to a nameserver that applies timeouts and reports errors as [`Failure`]s.
@@ -30,21 +24,8 @@ impl Client {
     /// Fails if the connection fails or times out.
     pub(crate) async fn connect(address: &str, timeout: Duration) -> Result<Self, Failure> {
         Self::check(address)?;
-        dns::prefetch(address).await;
-        let (why, cause) =
-            match tokio::time::timeout(timeout, Connection::open(address, identity::get())).await {
-                Ok(Ok(connection)) => {
-                    let connection = connection.with_replies_up_to(CLIENT_REPLY_BYTES_MAX);
-                    return Ok(Self { address: address.to_owned(), connection, timeout });
-                }
-                Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
-                    (error.to_string(), Cause::PortClosed)
-                }
-                Ok(Err(error)) => (error.to_string(), Cause::Unreachable),
-                Err(_) => (format!("timed out after {} ms", timeout.as_millis()), Cause::Unreachable),
-            };
-        let failure = Failure::refused(format!("cannot connect to {address}: {why}"));
-        Err(failure.with(Some(cause)))
+        let connection = Connection::to_node(address, identity::get(), timeout).await?;
+        Ok(Self { address: address.to_owned(), connection, timeout })
     }
 
     /// Rejects an address that came from `--http`.
@@ -81,17 +62,7 @@ impl Client {
     /// # Errors
     /// Fails if the connection breaks or the request times out.
     pub(crate) async fn call(&mut self, command: &RemotingCommand) -> Result<RemotingCommand, Failure> {
-        let why = match within(self.timeout, self.connection.call(command)).await {
-            Ok(response) => return Ok(response),
-            Err(why) => why,
-        };
-        if let Some(port) = self.connection.other_port {
-            return Err(Failure::refused(format!("{} is {port}", self.address)).with(Some(Cause::WrongPort)));
-        }
-        if is_change(command.code) && !is_dry_run(command) {
-            return Err(self.failure(why).after_change());
-        }
-        Err(self.failure(why).with(Some(Cause::Unreachable)))
+        Ok(self.connection.ask(&self.address, command, self.timeout).await?)
     }
 
     /// Sends reads without waiting in between, and returns their responses in order.
@@ -123,15 +94,7 @@ impl Client {
         if response.code == result::SUCCESS {
             return Ok(response);
         }
-        let cause = response.field(REPLY_FIELD).and_then(ErrorCode::decode).and_then(Cause::of);
-        let remark = response.remark.unwrap_or_default();
-        let why = match remark.trim() {
-            remarks::DISABLED => {
-                "topic listing is off (enableAllTopicList or enableTopicList is false)".to_owned()
-            }
-            other => explained(other),
-        };
-        Err(self.failure(format!("code {}: {why}", response.code)).with(cause))
+        Err(CallError::of_reply(&self.address, &response, false).into())
     }
 
     /// Sends a one-way request.
@@ -160,7 +123,7 @@ impl Client {
     }
 
     pub(super) fn failure(&self, why: impl std::fmt::Display) -> Failure {
-        Failure::refused(format!("{}: {why}", self.address))
+        Failure::at(&self.address, why)
     }
 
     /// Returns the key-value pairs from request code 319, in response order.

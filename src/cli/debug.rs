@@ -1,9 +1,9 @@
 //! `debug bundle`: collects diagnostics from every node into one archive for a bug report.
 
 use super::{Failure, http, output, output::Format, target::Target};
-use crate::api::{ClusterQuery, Freshness, routes};
+use crate::api::{ClusterQuery, Freshness, HashQuery, Raw, Request, routes};
 use flate2::{Compression, write::GzEncoder};
-use hyper::{Method, StatusCode};
+use hyper::StatusCode;
 use raft::NodeId;
 use raft::util::join_all;
 use std::collections::BTreeMap;
@@ -85,24 +85,23 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     Ok(output::lines(&missing)?)
 }
 
-/// Returns the files collected from each node, and their HTTP paths. KV entries are excluded because they may be
+/// Returns the files collected from each node, and their requests. KV entries are excluded because they may be
 /// confidential.
-fn node_files() -> [(&'static str, String); 5] {
+fn node_files() -> [(&'static str, Request<Raw>); 5] {
     [
-        ("status.json", routes::STATUS.route.path.to_owned()),
-        ("log.txt", routes::LOG.route.path.to_owned()),
-        ("settings.json", routes::CONFIG.route.path.to_owned()),
-        ("metrics.txt", routes::METRICS.route.path.to_owned()),
-        ("brokers.json", routes::BROKERS.request(&Freshness { stale: true, linearizable: false }).target),
+        ("status.json", routes::STATUS.request(&HashQuery::default()).raw()),
+        ("log.txt", routes::LOG.request(&())),
+        ("settings.json", routes::CONFIG.request(&()).raw()),
+        ("metrics.txt", routes::METRICS.request(&())),
+        ("brokers.json", routes::BROKERS.request(&Freshness { stale: true, linearizable: false }).raw()),
     ]
 }
 
 async fn fetch_node_files(id: NodeId, address: Option<&str>, timeout: Duration) -> Vec<BundleFile> {
     match verified_address(id, address, timeout).await {
         Ok(address) => {
-            let fetch = async |(name, path): (_, String)| {
-                (format!("node-{id}/{name}"), get(address, &path, timeout).await)
-            };
+            let fetch =
+                async |(name, request)| (format!("node-{id}/{name}"), get(address, &request, timeout).await);
             join_all(node_files().map(fetch)).await
         }
         Err(why) => vec![(format!("node-{id}"), Err(why))],
@@ -121,13 +120,11 @@ async fn verified_address(id: NodeId, address: Option<&str>, timeout: Duration) 
     }
 }
 
-async fn get(address: &str, path: &str, timeout: Duration) -> Result<String, String> {
-    let response = http::send(address, Method::GET, path, String::new(), timeout)
-        .await
-        .map_err(|failure| failure.message)?;
+async fn get(address: &str, request: &Request<Raw>, timeout: Duration) -> Result<String, String> {
+    let response = http::read(address, request, timeout).await.map_err(|failure| failure.message)?;
     match response.status {
         StatusCode::OK => Ok(response.body),
-        status => Err(format!("GET http://{address}{path}: {status} {}", response.body.trim())),
+        status => Err(format!("GET http://{address}{}: {status} {}", request.target, response.body.trim())),
     }
 }
 

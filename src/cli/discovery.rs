@@ -7,7 +7,7 @@ use super::http::{self, Located};
 use super::target::{HTTP_SCHEME, Target};
 use crate::api::{NodeView, routes};
 use futures_util::future::select_ok;
-use hyper::{Method, StatusCode};
+use hyper::StatusCode;
 use raft::util::join_all;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -38,14 +38,8 @@ pub(super) fn step_timeout(target: &Target) -> Duration {
 /// Returns the RocketMQ addresses of the node's fellow members. Unlike [`Members::ask`], this does not wait for
 /// a member that hangs.
 pub(super) async fn other_client_addresses(node: &Located, target: &Target) -> Vec<String> {
-    let sent = http::send(
-        &node.http,
-        Method::GET,
-        routes::NAMESERVERS.route.path,
-        String::new(),
-        step_timeout(target),
-    );
-    let Some(list) = sent.await.ok().filter(|response| response.status == StatusCode::OK) else {
+    let sent = http::read(&node.http, &routes::NAMESERVERS.request(&()), step_timeout(target)).await;
+    let Some(list) = sent.ok().filter(|response| response.status == StatusCode::OK) else {
         return Vec::new();
     };
     let mut addresses = crate::config::parse_nameservers(&list.body).unwrap_or_default();

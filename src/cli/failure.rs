@@ -1,6 +1,7 @@
 //! The error type of all commands.
 
 use super::cause::Cause;
+use crate::client::{CallError, Fate, Symptom};
 use crate::node::RunError;
 use crate::node::logging::LogFormat;
 use hyper::StatusCode;
@@ -15,6 +16,8 @@ pub(crate) static COMMAND: OnceLock<String> = OnceLock::new();
 pub(crate) struct Failure {
     /// What the command attempted and why it failed. Not meant to be parsed.
     pub(crate) message: String,
+    /// The node that has failed, if only one.
+    pub(crate) address: Option<String>,
     pub(crate) exit_code: u8,
     pub(crate) cause: Option<Cause>,
     /// The status, if the failure is an HTTP response.
@@ -25,12 +28,24 @@ pub(crate) struct Failure {
 
 impl Failure {
     fn new(exit_code: u8, message: String) -> Self {
-        Self { message, exit_code, cause: None, http_status: None, log_format: LogFormat::Text }
+        Self {
+            message,
+            address: None,
+            exit_code,
+            cause: None,
+            http_status: None,
+            log_format: LogFormat::Text,
+        }
     }
 
     /// Invalid data or settings, or an unexpected response.
     pub(crate) fn refused(message: String) -> Self {
         Self::new(1, message)
+    }
+
+    /// Like [`Failure::refused`], for what one node has done.
+    pub(crate) fn at(address: &str, why: impl std::fmt::Display) -> Self {
+        Self { address: Some(address.to_owned()), ..Self::refused(format!("{address}: {why}")) }
     }
 
     pub(crate) fn not_found(message: String) -> Self {
@@ -69,6 +84,11 @@ impl Failure {
         Self { message, cause: Some(Cause::OutcomeUnknown), ..self }
     }
 
+    /// A command treats all other fates alike.
+    pub(super) fn fate(&self) -> Fate {
+        if self.cause == Some(Cause::OutcomeUnknown) { Fate::OutcomeUnknown } else { Fate::Refused }
+    }
+
     /// Whether the address did not respond at all.
     pub(crate) fn is_unanswered(&self) -> bool {
         self.cause.is_some_and(Cause::is_unanswered)
@@ -84,6 +104,27 @@ impl Failure {
             Some(cause) => cause.code(),
             None if self.exit_code == 2 => "usage",
             None => "failed",
+        }
+    }
+}
+
+impl From<CallError> for Failure {
+    fn from(CallError { address, message, fate, symptom }: CallError) -> Self {
+        let (cause, http_status) = match symptom {
+            Symptom::PortClosed => (Some(Cause::PortClosed), None),
+            Symptom::Silence => (Some(Cause::Unreachable), None),
+            Symptom::WrongPort => (Some(Cause::WrongPort), None),
+            Symptom::Reply { http_status: status @ Some(StatusCode::UNAUTHORIZED), .. } => {
+                (Some(Cause::TokenRequired), status)
+            }
+            Symptom::Reply { code, http_status } => (code.and_then(Cause::of), http_status),
+        };
+        let failure = Self { address: Some(address), cause, http_status, ..Self::refused(message) };
+        // A node that reports an unknown outcome says so in its own words.
+        if fate == Fate::OutcomeUnknown && cause != Some(Cause::OutcomeUnknown) {
+            failure.after_change()
+        } else {
+            failure
         }
     }
 }

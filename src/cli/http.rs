@@ -4,15 +4,13 @@ use super::cause::Cause;
 use super::client::Client;
 use super::target::{HTTP_SCHEME, Target};
 use super::{Failure, identity, output};
-use crate::api::{ClusterQuery, ClusterView, HashQuery, Request, routes};
-use crate::client::http::{Download, HttpResponse, collect, connect, request};
+use crate::api::{ClusterQuery, ClusterView, HashQuery, Raw, Request, routes};
+use crate::client::CallError;
+use crate::client::http::{Download, HttpResponse, call, parse, send};
 pub(crate) use crate::client::locate::Located;
 use crate::client::locate::{Locator, NotLocated};
-use crate::client::within;
-use crate::util::dns;
-use hyper::{Method, StatusCode};
+use hyper::Method;
 use serde::de::DeserializeOwned;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// Timeout for member statuses when they are not the command's main result.
@@ -21,40 +19,22 @@ pub(crate) const SURVEY_TIMEOUT: Duration = Duration::from_secs(3);
 /// A node that has just answered gets this long to start sending a table, which can be most of its state.
 const TABLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Sends one request to `host:port`.
+/// Sends a read to `host:port`, and returns the response, whatever its status.
 ///
 /// # Errors
 /// Fails if the connection fails or the response does not complete in time.
-pub(crate) async fn send(
+pub(crate) async fn read(
     address: &str,
-    method: Method,
-    path: &str,
-    body: String,
+    request: &Request<Raw>,
     timeout: Duration,
 ) -> Result<HttpResponse, Failure> {
-    let is_change = method != Method::GET;
-    let is_sent = AtomicBool::new(false);
-    let exchange = async {
-        let stream = connect(address, identity::get()).await?;
-        is_sent.store(true, Ordering::Relaxed);
-        let (response, _connection) = request(stream, identity::get(), address, method, path, body).await?;
-        collect(response).await
-    };
-    dns::prefetch(address).await;
-    within(timeout, exchange).await.map_err(|why| {
-        let failure = Failure::refused(format!("{address}: {why}"));
-        if is_change && is_sent.load(Ordering::Relaxed) { failure.after_change() } else { failure }
-    })
+    send(address, identity::get(), request, timeout).await.map_err(|error| Failure::refused(error.message))
 }
 
 impl HttpResponse {
-    /// Converts a non-200 response into a failure.
+    /// Converts the error response to a read into a failure.
     pub(crate) fn failure(&self, address: &str) -> Failure {
-        let cause = match self.status {
-            StatusCode::UNAUTHORIZED => Some(Cause::TokenRequired),
-            _ => self.error_code.and_then(Cause::of),
-        };
-        Failure { http_status: Some(self.status), ..Failure::refused(self.describe(address)).with(cause) }
+        CallError::of_response(address, &Method::GET, self).into()
     }
 }
 
@@ -157,7 +137,6 @@ pub(crate) async fn table_and_source<T: DeserializeOwned>(
     target: &Target,
     request: &Request<T>,
 ) -> Result<(String, T), Failure> {
-    let path = &request.target;
     let read = async |address: &str| {
         let Located { http, status } = locate(address, target.timeout()).await?;
         let mut body = Vec::new();
@@ -165,8 +144,8 @@ pub(crate) async fn table_and_source<T: DeserializeOwned>(
             body.extend_from_slice(bytes);
             Ok(())
         };
-        download_at(&http, path, target.timeout_or(TABLE_TIMEOUT), collect).await?;
-        let table = parse(&http, path, &body)?;
+        download_at(&http, &request.target, target.timeout_or(TABLE_TIMEOUT), collect).await?;
+        let table = parse(&http, request, &body)?;
         if status.stale {
             output::warning(&format!("node {} has no leader, so this may be out of date", status.node_id));
         }
@@ -184,24 +163,7 @@ pub(crate) async fn api_at<T: DeserializeOwned>(
     request: &Request<T>,
     timeout: Duration,
 ) -> Result<T, Failure> {
-    let (method, path, body) = (request.method.clone(), &request.target, request.body.clone());
-    let is_change = method != Method::GET;
-    let unclear = |failure: Failure| if is_change { failure.after_change() } else { failure };
-    let response = send(http, method, path, body, timeout).await;
-    let response = response.map_err(|failure| failure.with(Some(Cause::PortClosed)))?;
-    match response.status {
-        StatusCode::OK => parse(http, path, response.body.as_bytes()).map_err(unclear),
-        // A proxy has lost the node's response.
-        StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT if response.error_code.is_none() => {
-            Err(unclear(response.failure(http)))
-        }
-        _ => Err(response.failure(http)),
-    }
-}
-
-fn parse<T: DeserializeOwned>(http: &str, path: &str, body: &[u8]) -> Result<T, Failure> {
-    serde_json::from_slice(body)
-        .map_err(|e| Failure::refused(format!("{http}: unexpected response to {path}: {e}")))
+    Ok(call(http, identity::get(), request, timeout).await?)
 }
 
 /// Streams a response of any length to `on_chunk`. `timeout` applies to each chunk.
@@ -223,7 +185,7 @@ async fn download_at(
     timeout: Duration,
     mut on_chunk: impl FnMut(&[u8]) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let failed = |why: String| Failure::refused(format!("{http}: {why}"));
+    let failed = |why: String| Failure::at(http, why);
     let begun = Download::begin(http, identity::get(), path, timeout).await;
     let mut download = begun.map_err(|why| failed(why).with(Some(Cause::PortClosed)))?;
     if !download.is_ok() {

@@ -226,7 +226,7 @@ async fn value(
         result::QUERY_NOT_FOUND => Ok(None),
         code => {
             let remark = response.remark.unwrap_or_default();
-            Err(Failure::refused(format!("{address}: code {code}: {remark}")))
+            Err(Failure::at(address, format!("code {code}: {remark}")))
         }
     }
 }
@@ -252,9 +252,8 @@ async fn namespace_entries(
     let is_missing = response.code == result::QUERY_NOT_FOUND;
     let response =
         client.success(response).map_err(|failure| failure.with(is_missing.then_some(Cause::NotFound)))?;
-    let entries: KvTable = serde_json::from_slice(&response.body).map_err(|e| {
-        Failure::refused(format!("{address}: invalid JSON in the entries of {namespace}: {e}"))
-    })?;
+    let entries: KvTable = serde_json::from_slice(&response.body)
+        .map_err(|e| Failure::at(address, format!("invalid JSON in the entries of {namespace}: {e}")))?;
     Ok(BTreeMap::from([(namespace.to_owned(), entries.table)]))
 }
 

@@ -9,7 +9,7 @@ use clap::Subcommand;
 use indicatif::ProgressBar;
 use raft::{Member, MemberChange, NodeId};
 use std::time::Duration;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 /// Allows for a learner to catch up, and for the two log entries of a voter change.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -175,16 +175,14 @@ async fn request(
     change: &MemberChangeRequest,
     target: &Target,
 ) -> Result<(String, Vec<MemberView>), Failure> {
-    let limit = target.timeout_or(CHANGE_TIMEOUT);
-    let deadline = Instant::now() + limit;
     let address = http::any_member(target).await?.http;
     let request = routes::CHANGE_MEMBERS.request(change);
-    let changed = http::api_at(&address, &request, limit);
-    let members = timeout_at(deadline, changed).await.unwrap_or_else(|_| {
-        Err(Failure::refused(format!(
-            "{address}: timed out after {} ms; the change may have been applied, so check `raft-namesrv members list`",
-            limit.as_millis()
-        )).with(Some(Cause::OutcomeUnknown)))
+    let changed = http::api_at(&address, &request, target.timeout_or(CHANGE_TIMEOUT)).await;
+    let members = changed.map_err(|mut failure| {
+        if failure.cause == Some(Cause::OutcomeUnknown) && failure.http_status.is_none() {
+            failure.message += ", so check `raft-namesrv members list`";
+        }
+        failure
     })?;
     Ok((address, members))
 }

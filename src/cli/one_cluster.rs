@@ -61,9 +61,7 @@ async fn ask_all(target: &Target) -> (Vec<(String, Option<String>)>, Vec<Failure
         match answers.remove(address.as_str()) {
             Some(Ok(cluster)) => clusters.push((address.clone(), cluster)),
             Some(Err(failure)) => failures.push(failure),
-            None => failures.push(
-                Failure::refused(format!("{address}: no answer in time")).with(Some(Cause::Unreachable)),
-            ),
+            None => failures.push(Failure::at(address, "no answer in time").with(Some(Cause::Unreachable))),
         }
     }
     (clusters, failures)

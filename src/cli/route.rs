@@ -170,7 +170,7 @@ async fn fetch(address: &str, args: &Args, timeout: Duration) -> Result<RouteLoo
     }
     let [revision, view] = ["__REVISION", VIEW].map(|key| response.field(key).map(str::to_owned));
     let route = facts::read(&response.body)
-        .map_err(|e| Failure::refused(format!("{address}: invalid JSON in the route: {e}")))?;
+        .map_err(|e| Failure::at(address, format!("invalid JSON in the route: {e}")))?;
     Ok(RouteLookup {
         address: address.to_owned(),
         route: Ok(route),

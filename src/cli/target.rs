@@ -6,6 +6,7 @@
 use super::Failure;
 use super::cause::Cause;
 use super::output::{self, Format};
+use crate::client::{Patience, in_turn};
 use crate::config::DEFAULT_PORT;
 use crate::util::text::ascii_punctuation;
 use futures_util::StreamExt;
@@ -125,21 +126,18 @@ impl Target {
         &self,
         query: impl AsyncFn(&str) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let mut failures = Vec::new();
-        for address in self.addresses() {
-            match query(address).await {
-                Ok(response) => {
-                    warn_skipped(&failures);
-                    return Ok(response);
-                }
-                Err(failure) if failure.cause == Some(Cause::OutcomeUnknown) => {
-                    failures.push(failure);
-                    break;
-                }
-                Err(failure) => failures.push(failure),
-            }
+        let addresses = self.addresses();
+        if addresses.is_empty() {
+            return Err(combine_failures(Vec::new()));
         }
-        Err(combine_failures(failures))
+        let attempt = |index: usize| query(&addresses[index]);
+        match in_turn((addresses.len(), 0), Patience::OnePass, Failure::fate, attempt).await {
+            (Ok(response), skipped) => {
+                warn_skipped(&skipped);
+                Ok(response)
+            }
+            (Err(last), skipped) => Err(combine_failures(skipped.into_iter().chain([last]).collect())),
+        }
     }
 
     /// Tries all addresses concurrently and returns the first success with its address. Use only for reads.
@@ -225,15 +223,17 @@ pub(crate) fn combine_failures(failures: Vec<Failure>) -> Failure {
     let http_status = failures.first().and_then(|failure| failure.http_status);
     let http_status =
         http_status.filter(|_| failures.iter().all(|failure| failure.http_status == http_status));
-    Failure { exit_code, cause, http_status, ..Failure::refused(merge_messages(&failures)) }
+    let address =
+        failures.first().filter(|_| failures.len() == 1).and_then(|failure| failure.address.clone());
+    Failure { address, exit_code, cause, http_status, ..Failure::refused(merge_messages(&failures)) }
 }
 
-/// Joins messages. Those that differ only in the `HOST:PORT: ` at their start become one.
+/// Joins messages. Those that differ only in the address at their start become one.
 fn merge_messages(failures: &[Failure]) -> String {
     let mut merged: Vec<(Vec<&str>, &str)> = Vec::new();
-    for Failure { message, .. } in failures {
-        let parts = message.split_once(": ").filter(|(start, _)| start.contains(':') && !start.contains(' '));
-        let (address, text) = parts.map_or((None, &**message), |(address, text)| (Some(address), text));
+    for Failure { message, address, .. } in failures {
+        let text = address.as_ref().and_then(|address| message.strip_prefix(address)?.strip_prefix(": "));
+        let (address, text) = text.map_or((None, &**message), |text| (address.as_deref(), text));
         match merged.iter_mut().find(|(_, known)| *known == text) {
             Some((addresses, _)) => addresses.extend(address),
             None => merged.push((address.into_iter().collect(), text)),
@@ -287,9 +287,10 @@ mod tests {
 
     #[test]
     fn refusal_that_all_nodes_give_is_printed_once() {
-        let messages =
-            ["a:1: code 1: no", "b:1: code 1: no", "cannot connect to c:1: down", "usage", "usage"];
-        let combined = combine_failures(messages.map(|message| Failure::refused(message.to_owned())).into());
+        let refusals = ["a:1", "b:1"].map(|address| Failure::at(address, "code 1: no"));
+        let others =
+            ["cannot connect to c:1: down", "usage", "usage"].map(|text| Failure::refused(text.to_owned()));
+        let combined = combine_failures(refusals.into_iter().chain(others).collect());
         assert_eq!(combined.message, "a:1, b:1: code 1: no\ncannot connect to c:1: down\nusage");
     }
 }

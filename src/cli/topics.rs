@@ -108,7 +108,7 @@ pub(super) async fn list(
     };
     let response = client.must(&command).await?;
     let list: TopicList = serde_json::from_slice(&response.body)
-        .map_err(|e| Failure::refused(format!("{address}: invalid JSON in the topic list: {e}")))?;
+        .map_err(|e| Failure::at(address, format!("invalid JSON in the topic list: {e}")))?;
     let mut topics = list.topics;
     topics.sort();
     Ok(topics)

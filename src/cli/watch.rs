@@ -155,7 +155,7 @@ impl Watch<'_> {
     /// Prints the events from one connection, and returns why it closed.
     async fn read(&mut self, address: &str) -> Failure {
         let (path, timeout) = (self.subscription.resume(), self.timeout());
-        let failed = |why: &str| Failure::refused(format!("{address}: {why}"));
+        let failed = |why: &str| Failure::at(address, why);
         let on_chunk = |bytes: &[u8]| {
             self.subscription.receive(bytes);
             loop {

@@ -1,7 +1,7 @@
 //! An HTTP client for the nodes' API, with one connection per request.
 
-use super::{Error, Identity, within};
-use crate::api::{Access, PROGRAM_HEADER};
+use super::{CallError, Error, Identity, within};
+use crate::api::{self, Access, PROGRAM_HEADER};
 use crate::limits::HTTP_RESPONSE_BYTES_MAX;
 use crate::remoting::error_code::{ErrorCode, HTTP_HEADER};
 use crate::security::access::http_signature;
@@ -13,6 +13,7 @@ use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use raft::BoxedStream;
 use raft::util::spawn;
+use serde::de::DeserializeOwned;
 use std::time::Duration;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -32,6 +33,54 @@ impl HttpResponse {
         let why = why.or(self.status.canonical_reason()).unwrap_or_default();
         format!("{address} returned {}: {why}", self.status.as_u16())
     }
+}
+
+/// Sends a request to the JSON API at `host:port`.
+pub(crate) async fn call<T: DeserializeOwned>(
+    address: &str,
+    identity: &Identity,
+    request: &api::Request<T>,
+    timeout: Duration,
+) -> Result<T, CallError> {
+    let response = send(address, identity, request, timeout).await?;
+    if response.status != StatusCode::OK {
+        return Err(CallError::of_response(address, &request.method, &response));
+    }
+    parse(address, request, response.body.as_bytes())
+}
+
+/// Sends a request to `host:port`, and returns the response, whatever its status.
+pub(crate) async fn send<T>(
+    address: &str,
+    identity: &Identity,
+    api::Request { method, target, body, .. }: &api::Request<T>,
+    timeout: Duration,
+) -> Result<HttpResponse, CallError> {
+    let mut sent = None;
+    let exchange = async {
+        let stream = connect(address, identity).await?;
+        sent = Some(method);
+        let (response, _connection) =
+            request(stream, identity, address, method.clone(), target, body.clone()).await?;
+        collect(response).await
+    };
+    dns::prefetch(address).await;
+    within(timeout, exchange).await.map_err(|why| CallError::no_response(address, sent, why))
+}
+
+/// Decodes the body of a successful response.
+pub(crate) fn parse<T: DeserializeOwned>(
+    address: &str,
+    request: &api::Request<T>,
+    body: &[u8],
+) -> Result<T, CallError> {
+    serde_json::from_slice(body).map_err(|error| {
+        CallError::unreadable(
+            address,
+            &request.method,
+            format!("unexpected response to {}: {error}", request.target),
+        )
+    })
 }
 
 /// Connects to `host:port`.
@@ -74,7 +123,7 @@ pub(crate) async fn request(
 }
 
 /// Reads the entire response.
-pub(crate) async fn collect(response: Response<Incoming>) -> Result<HttpResponse, Error> {
+async fn collect(response: Response<Incoming>) -> Result<HttpResponse, Error> {
     let status = response.status();
     let error_code =
         response.headers().get(HTTP_HEADER).and_then(|code| ErrorCode::decode(code.to_str().ok()?));

@@ -1,15 +1,12 @@
 //! Finds a node's HTTP port from its RocketMQ address, and checks that both belong to the same node.
 
-use super::http::Download;
-use super::{Identity, within};
-use crate::api::{HashQuery, StatusView, routes};
+use super::Identity;
+use super::http::call;
+use crate::api::{HashQuery, Request, StatusView, routes};
 use crate::config::DIRECTORY_ID_KEY;
 use crate::config::{HTTP_ADDRESS_KEY, HTTP_PORT_DISTANCE, HTTP_PORT_KEY, NODE_ID_KEY};
-use crate::util::dns;
 use futures_util::future::select_ok;
-use hyper::StatusCode;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::Duration;
@@ -131,12 +128,10 @@ impl<'a> Locator<'a> {
             return is_published;
         }
         // A node may withhold its settings from a caller without a token.
-        let settings: Value =
-            self.get(&found.http, routes::SETTINGS.route.path, timeout).await.unwrap_or_default();
-        let own = |name: &str| {
-            let setting = settings["node"].as_array()?.iter().find(|setting| setting["name"] == name)?;
-            setting["value"].as_str()?.parse::<u16>().ok()
-        };
+        let settings = self.get(&found.http, &routes::SETTINGS.request(&()), timeout).await;
+        let settings = settings.map(|settings| settings.node).unwrap_or_default();
+        let own =
+            |name: &str| settings.iter().find(|setting| setting.name == name)?.value.parse::<u16>().ok();
         // Behind a port mapping, the node's own numbers say nothing.
         own(HTTP_PORT_KEY) != port.checked_add(HTTP_PORT_DISTANCE) || own("listenPort") == Some(port)
     }
@@ -146,18 +141,15 @@ impl<'a> Locator<'a> {
     }
 
     async fn status(&self, http: &str, timeout: Duration) -> Result<StatusView, String> {
-        self.get(http, &routes::STATUS.request(&HashQuery::default()).target, timeout).await
+        self.get(http, &routes::STATUS.request(&HashQuery::default()), timeout).await
     }
 
-    async fn get<T: DeserializeOwned>(&self, http: &str, path: &str, timeout: Duration) -> Result<T, String> {
-        dns::prefetch(http).await;
-        let identity = self.identity.without_secrets();
-        let exchange = async { Ok(Download::begin(http, &identity, path, timeout).await?.collect().await?) };
-        let response = within(timeout, exchange).await.map_err(|why| format!("{http}: {why}"))?;
-        if response.status != StatusCode::OK {
-            return Err(response.describe(http));
-        }
-        serde_json::from_slice(response.body.as_bytes())
-            .map_err(|error| format!("{http}: unexpected response to {path}: {error}"))
+    async fn get<T: DeserializeOwned>(
+        &self,
+        http: &str,
+        request: &Request<T>,
+        timeout: Duration,
+    ) -> Result<T, String> {
+        call(http, &self.identity.without_secrets(), request, timeout).await.map_err(|error| error.message)
     }
 }

@@ -2,6 +2,7 @@
 //! adopt brokers, replace a pod or forward lookups.
 
 pub(crate) mod broker;
+mod error;
 pub(crate) mod http;
 mod identity;
 pub(crate) mod locate;
@@ -9,12 +10,15 @@ pub(crate) mod rhythm;
 mod rocketmq;
 mod settings;
 pub(crate) mod subscription;
+mod turns;
 pub(crate) mod upstream;
 
+pub(crate) use error::{CallError, Fate, Symptom};
 pub use identity::ClientCredentials;
 pub(crate) use identity::{Identity, read_secrets};
 pub(crate) use rocketmq::Connection;
 pub(crate) use settings::settings_of;
+pub(crate) use turns::{Patience, in_turn};
 
 use std::time::Duration;
 

@@ -1,6 +1,7 @@
 //! A connection to the RocketMQ port of raft-namesrv or a Java nameserver.
 
-use super::{Error, Identity, within};
+use super::{CallError, Error, Identity, Symptom, within};
+use crate::limits::CLIENT_REPLY_BYTES_MAX;
 use crate::remoting::wire::{Decoder, RemotingCommand, Serialization, encode};
 use crate::security::credentials::tls;
 use crate::util::dns;
@@ -66,6 +67,37 @@ impl Connection {
     ) -> Result<Self, String> {
         dns::prefetch(address).await;
         within(timeout, async { Ok(Self::open(address, identity).await?) }).await
+    }
+
+    /// Connects for a command or the library, whose errors say what became of a request.
+    pub(crate) async fn to_node(
+        address: &str,
+        identity: &Identity,
+        timeout: Duration,
+    ) -> Result<Self, CallError> {
+        dns::prefetch(address).await;
+        let (why, symptom) = match tokio::time::timeout(timeout, Self::open(address, identity)).await {
+            Ok(Ok(connection)) => return Ok(connection.with_replies_up_to(CLIENT_REPLY_BYTES_MAX)),
+            Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                (error.to_string(), Symptom::PortClosed)
+            }
+            Ok(Err(error)) => (error.to_string(), Symptom::Silence),
+            Err(_) => (format!("timed out after {} ms", timeout.as_millis()), Symptom::Silence),
+        };
+        Err(CallError::not_connected(address, why, symptom))
+    }
+
+    /// Like [`Connection::call`], on a connection from [`Connection::to_node`].
+    pub(crate) async fn ask(
+        &mut self,
+        address: &str,
+        command: &RemotingCommand,
+        timeout: Duration,
+    ) -> Result<RemotingCommand, CallError> {
+        within(timeout, self.call(command)).await.map_err(|why| match self.other_port {
+            Some(port) => CallError::wrong_port(address, port),
+            None => CallError::unanswered(address, command, why),
+        })
     }
 
     /// Like [`Connection::call`], under the next request ID and with a timeout.

@@ -1,5 +1,6 @@
 //! Errors returned by the embedding API.
 
+use crate::client::{CallError, Fate};
 use crate::node::RunError;
 
 /// Why an embedded node failed to start, stopped, or cannot serve a request.
@@ -48,6 +49,16 @@ impl From<RunError> for Error {
             RunError::Refused(why) => Self::Invalid(why),
             RunError::Listen(why) => Self::Listen(why),
             RunError::Failed(why) => Self::Failed(why),
+        }
+    }
+}
+
+impl From<CallError> for Error {
+    fn from(error: CallError) -> Self {
+        match error.fate {
+            Fate::NotSent | Fate::Unavailable => Self::Unavailable(error.message),
+            Fate::Refused => Self::Refused(error.message),
+            Fate::OutcomeUnknown => Self::OutcomeUnknown(error.message),
         }
     }
 }

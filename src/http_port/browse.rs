@@ -89,10 +89,10 @@ pub(super) async fn ask_all(
 fn settings(table: &RouteInfo, own: &NodeSettings) -> SettingsView {
     let mut now = table.settings().properties();
     let cluster = replicated_settings().map(|setting| ClusterSetting {
-        name: setting.name,
+        name: setting.name.to_owned(),
         value: now.remove(setting.name),
-        default: setting.default,
-        help: setting.help,
+        default: setting.default.to_owned(),
+        help: setting.help.map(str::to_owned),
     });
     let set = own.shown.iter().filter(|(_, value)| !value.is_empty());
     let node = set.map(|(name, value)| NodeSetting { name: name.to_string(), value: value.to_string() });

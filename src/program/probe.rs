@@ -5,7 +5,7 @@ use crate::api::routes;
 use crate::cli::target::parse_address;
 use crate::cli::{Failure, http, output};
 use crate::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE};
-use hyper::{Method, StatusCode};
+use hyper::StatusCode;
 use std::ffi::OsStr;
 use std::net::Ipv4Addr;
 use std::os::unix::ffi::OsStrExt;
@@ -68,10 +68,10 @@ impl Args {
 /// # Errors
 /// Fails with the node's reason if the check fails, or if the node does not respond.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
-    let path = if args.live { routes::LIVE.route.path } else { routes::READY.route.path };
+    let request = if args.live { &routes::LIVE } else { &routes::READY }.request(&());
     let timeout = Duration::from_millis(args.timeout_ms);
     let address = args.address()?;
-    let response = http::send(&address, Method::GET, path, String::new(), timeout).await?;
+    let response = http::read(&address, &request, timeout).await?;
     let reason = response.body.trim();
     let ok = response.status == StatusCode::OK;
     if args.json {

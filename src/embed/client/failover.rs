@@ -1,21 +1,17 @@
-//! Sends a request to one node after another, until one can answer it.
+//! The connections of a client. It stays with the node that answered last, unless that one is stale.
 
-use crate::client::{Connection, Identity};
+use crate::client::{CallError, Connection, Identity, Patience, in_turn};
 use crate::embed::Error;
 use crate::embed::nameservers::{ATTEMPT_TIMEOUT, TOTAL_TIMEOUT, check_size};
-use crate::limits::CLIENT_REPLY_BYTES_MAX;
-use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
-use crate::remoting::protocol::{STALE, remarks};
+use crate::remoting::protocol::STALE;
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::result;
 use crate::security::access::is_change;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{StreamExt, TryFutureExt};
 use parking_lot::Mutex;
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-const RETRY_DELAY: Duration = Duration::from_millis(25);
 /// Each concurrent request has its own connection. This many stay open afterward.
 const IDLE_MAX: usize = 8;
 
@@ -46,22 +42,19 @@ impl Failover {
         command: &RemotingCommand,
     ) -> Result<RemotingCommand, Error> {
         check_size(command)?;
-        let deadline = Instant::now() + TOTAL_TIMEOUT;
-        let (mut index, mut idle) = {
+        let patience = Patience::Until(Instant::now() + TOTAL_TIMEOUT);
+        let (first, mut idle) = {
             let mut current = self.current.lock();
             (current.index, current.idle.pop())
         };
-        loop {
-            match self.attempt(index, idle.take(), check, command).await {
-                Ok((reply, connection)) => {
-                    self.keep(index, connection);
-                    return Ok(reply);
-                }
-                Err(Error::Unavailable(_)) if Instant::now() < deadline => sleep(RETRY_DELAY).await,
-                Err(error) => return Err(error),
-            }
-            index = (index + 1) % self.addresses.len();
-        }
+        let attempt =
+            |index| self.attempt(index, idle.take(), check, command).map_ok(move |done| (index, done));
+        let (index, (reply, connection)) =
+            in_turn((self.addresses.len(), first), patience, |error: &CallError| error.fate, attempt)
+                .await
+                .0?;
+        self.keep(index, connection);
+        Ok(reply)
     }
 
     /// Like [`Failover::call`], but leaves a stale node if another is current.
@@ -103,14 +96,11 @@ impl Failover {
         idle: Option<Connection>,
         check: Option<&RemotingCommand>,
         command: &RemotingCommand,
-    ) -> Result<(RemotingCommand, Connection), Error> {
+    ) -> Result<(RemotingCommand, Connection), CallError> {
         let address = &self.addresses[index];
         let mut connection = match idle {
             Some(connection) => connection,
-            None => Connection::open_within(ATTEMPT_TIMEOUT, address, &self.identity)
-                .await
-                .map(|connection| connection.with_replies_up_to(CLIENT_REPLY_BYTES_MAX))
-                .map_err(|why| Error::Unavailable(format!("{address}: {why}")))?,
+            None => Connection::to_node(address, &self.identity, ATTEMPT_TIMEOUT).await?,
         };
         if let Some(check) = check {
             exchange(&mut connection, address, check).await?;
@@ -133,24 +123,16 @@ pub(super) fn is_stale(reply: &RemotingCommand) -> bool {
     reply.field(STALE).is_some()
 }
 
-/// Returns [`Error::Unavailable`] only if it is safe to send the request again.
+/// A miss is no error.
 async fn exchange(
     connection: &mut Connection,
     address: &str,
     command: &RemotingCommand,
-) -> Result<RemotingCommand, Error> {
-    let is_write = is_change(command.code);
-    let unanswered = if is_write { Error::OutcomeUnknown } else { Error::Unavailable };
-    let reply = connection.call_within(ATTEMPT_TIMEOUT, command.clone()).await;
-    let reply = reply.map_err(|why| unanswered(format!("{address}: {why}")))?;
-    let remark = reply.remark.as_deref().unwrap_or_default().trim();
-    let error = match (reply.code, reply.field(REPLY_FIELD).and_then(ErrorCode::decode)) {
-        (result::SUCCESS | result::TOPIC_NOT_EXIST | result::QUERY_NOT_FOUND, _) => return Ok(reply),
-        (_, Some(ErrorCode::OutcomeUnknown)) => Error::OutcomeUnknown,
-        (_, Some(ErrorCode::SignatureRequired)) => Error::Refused,
-        (result::SYSTEM_BUSY, _) | (_, Some(ErrorCode::NoLeader)) => Error::Unavailable,
-        (result::SYSTEM_ERROR, _) if !is_write && remark != remarks::DISABLED => Error::Unavailable,
-        _ => Error::Refused,
-    };
-    Err(error(format!("{address}: code {}: {remark}", reply.code)))
+) -> Result<RemotingCommand, CallError> {
+    let command = RemotingCommand { opaque: connection.request(command.code).opaque, ..command.clone() };
+    let reply = connection.ask(address, &command, ATTEMPT_TIMEOUT).await?;
+    match reply.code {
+        result::SUCCESS | result::TOPIC_NOT_EXIST | result::QUERY_NOT_FOUND => Ok(reply),
+        _ => Err(CallError::of_reply(address, &reply, !is_change(command.code))),
+    }
 }

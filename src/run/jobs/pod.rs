@@ -5,14 +5,12 @@
 //! Each step is derived from the leader's membership alone, so a pod that restarts halfway resumes where it
 //! left off.
 
-use crate::api::{MemberChangeRequest, MemberView, StatusView, routes};
-use crate::client::{Identity, http, within};
+use crate::api::{HashQuery, MemberChangeRequest, MemberView, StatusView, routes};
+use crate::client::{Identity, http};
 use crate::config::{Config, POD_ID_STEP};
 use crate::node::RunError;
-use crate::util::dns;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use hyper::{Method, StatusCode};
 use raft::WarnLimit;
 use raft::{Member, Node, NodeId, Phase};
 use std::time::Duration;
@@ -113,15 +111,13 @@ impl Pod {
 
     /// Returns the HTTP address and status of the leader's pod.
     async fn leader(&self) -> Option<(&str, StatusView)> {
+        let request = routes::STATUS.request(&HashQuery::default());
         let mut asked = FuturesUnordered::new();
         for address in &self.http_addresses {
-            let status =
-                self.send(address, Method::GET, routes::STATUS.route.path, String::new(), STATUS_TIMEOUT);
-            asked.push(async move { (address, status.await) });
+            let status = http::call(address, &self.identity, &request, STATUS_TIMEOUT);
+            asked.push(async move { (address, status.await.ok()) });
         }
-        while let Some((address, answer)) = asked.next().await {
-            let status =
-                answer.ok().and_then(|body| serde_json::from_slice::<StatusView>(body.as_bytes()).ok());
+        while let Some((address, status)) = asked.next().await {
             // Stale DNS may resolve to a pod of another cluster.
             if let Some(status) = status.filter(|status| status.leading && is_at(status, address)) {
                 return Some((address, status));
@@ -131,31 +127,10 @@ impl Pod {
     }
 
     async fn request(&self, leader: &str, change: &MemberChangeRequest) -> Result<(), String> {
-        let body = serde_json::to_string(change).map_err(|e| e.to_string())?;
-        self.send(leader, Method::POST, routes::CHANGE_MEMBERS.route.path, body.clone(), CHANGE_TIMEOUT)
-            .await?;
-        tracing::info!("the leader changed the members as this pod asked: {body}");
+        let request = routes::CHANGE_MEMBERS.request(change);
+        http::call(leader, &self.identity, &request, CHANGE_TIMEOUT).await.map_err(|error| error.message)?;
+        tracing::info!("the leader changed the members as this pod asked: {}", request.body);
         Ok(())
-    }
-
-    /// Returns the body of a successful response.
-    async fn send(
-        &self,
-        address: &str,
-        method: Method,
-        path: &str,
-        body: String,
-        timeout: Duration,
-    ) -> Result<String, String> {
-        let exchange = async {
-            let stream = http::connect(address, &self.identity).await?;
-            let (response, _connection) =
-                http::request(stream, &self.identity, address, method, path, body).await?;
-            http::collect(response).await
-        };
-        dns::prefetch(address).await;
-        let answer = within(timeout, exchange).await.map_err(|why| format!("{address}: {why}"))?;
-        if answer.status == StatusCode::OK { Ok(answer.body) } else { Err(answer.describe(address)) }
     }
 
     fn owns(&self, id: NodeId) -> bool {

@@ -159,7 +159,7 @@ impl Sender {
         for (address, connection) in &mut self.connections {
             let received = match connection {
                 Some(client) => client.receive_result().await,
-                None => Err(Failure::refused(format!("{address}: the connection was lost"))),
+                None => Err(Failure::at(address, "the connection was lost")),
             };
             if received.is_err() {
                 *connection = None;

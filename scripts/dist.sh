@@ -43,7 +43,7 @@ collect_files() {
   mkdir -p "$manual"
   cp -R README.md README.zh-CN.md SECURITY.md CHANGELOG.md CONTRIBUTING.md LICENSE THIRD-PARTY-NOTICES docker-compose.yml docs deploy "$manual"
   # shellcheck disable=SC2046  # the paths have no spaces
-  cp --parents src/http_port/openapi.yaml $(grep -o '](\([a-z_]*/\)*[a-z_]*\.rs)' README.md | tr -d ']()' | sort -u) "$manual"
+  cp --parents src/api/openapi/openapi.json $(grep -o '](\([a-z_]*/\)*[a-z_]*\.rs)' README.md | tr -d ']()' | sort -u) "$manual"
   mkdir "$stage/share/raft-namesrv"
   cp --parents scripts/{cluster,query,chaos/*,lib/{base,chaos,chaos-container,compose,processes}}.sh "$stage/share/raft-namesrv"
   chmod -R u=rwX,go=rX "$stage"

@@ -56,7 +56,7 @@ for language in "$@"; do
       ;;
     javascript)
       npm ci --prefix scripts/lint --ignore-scripts --no-audit --no-fund >/dev/null
-      openapi-typescript src/http_port/openapi.yaml --output src/http_port/page/openapi.d.ts >/dev/null
+      openapi-typescript src/api/openapi/openapi.json --output src/http_port/page/openapi.d.ts >/dev/null
       lint "$(files '*.js' '*.mjs')" eslint --config scripts/lint/eslint.config.js
       lint "$(files '*.js' '*.mjs' '*.ts' ':!tests/')" tsc --noEmit --strict --allowJs --checkJs --skipLibCheck \
         --target es2022 --module nodenext

@@ -6,10 +6,12 @@ use serde::{Deserialize, Serialize};
 /// An alert, merged from all nodes that report it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ClusterAlert"))]
 pub(crate) struct AlertView {
     /// `code`, or `code-node`. Acknowledgments use it.
     pub key: String,
     /// A stable identifier of the cause.
+    #[cfg_attr(test, schemars(with = "String"))]
     pub code: AlertCode,
     /// The node that it concerns, if only one.
     pub node: Option<NodeId>,
@@ -23,10 +25,12 @@ pub(crate) struct AlertView {
 /// `POST /api/v1/alerts`: acknowledges an alert.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct AcknowledgeRequest {
-    /// Key of the alert.
+    /// A key from `/api/v1/cluster`, other than `no-quorum`.
     pub key: String,
     /// Duration of the acknowledgment; 0 withdraws it.
+    #[cfg_attr(test, schemars(range(max = crate::limits::ACKNOWLEDGED_DAYS_MAX * 86_400)))]
     pub seconds: u64,
 }
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) const BACKUP_NAMESPACE: &str = "RAFT_NAMESRV_BACKUP";
 
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct BackupQuery {
     /// Back up what this node has applied, without contacting the leader.
     #[serde(default)]
@@ -15,8 +16,10 @@ pub(crate) struct BackupQuery {
 /// The body of `POST /api/v1/backup/schedule`.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct ScheduleReport {
     /// The age at which the newest backup is too old.
+    #[cfg_attr(test, schemars(range(min = 1)))]
     pub(crate) max_age_seconds: u64,
     /// Whether the job has just stored a backup.
     #[serde(default)]

@@ -7,6 +7,7 @@ use storage::command::Name;
 use storage::route_info::Section;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct HistoryQuery {
     /// A topic, a broker name, or a broker's `ip:port`.
     pub(crate) about: Option<String>,
@@ -18,18 +19,26 @@ pub(crate) struct HistoryQuery {
     pub(crate) view: Option<String>,
     /// Or `admin`, `cluster` or another section.
     pub(crate) section: Option<Section>,
-    /// Or a KV entry.
+    /// The namespace of a KV entry.
     pub(crate) namespace: Option<String>,
+    /// The key of a KV entry.
     pub(crate) key: Option<String>,
+    /// Return only this many of the newest records.
+    #[cfg_attr(test, schemars(extend("default" = HistoryQuery::LIMIT)))]
     pub(crate) limit: Option<usize>,
     /// Lists all lost topics instead of the first few.
     #[serde(default, rename = "allTopics")]
     pub(crate) all_topics: bool,
 }
 
+impl HistoryQuery {
+    pub(crate) const LIMIT: usize = 100;
+}
+
 /// The history of one name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct HistoryView {
     /// The name: a topic, a broker name, or a broker's `ip:port`.
     pub about: String,
@@ -48,6 +57,7 @@ pub struct HistoryView {
 /// One event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "HistoryRecord"))]
 pub struct RecordView {
     /// Wall-clock time on the proposing node, in milliseconds since the Unix epoch.
     pub unix_ms: u64,
@@ -58,33 +68,48 @@ pub struct RecordView {
     /// The peer that requested the change; empty if the leader initiated it.
     pub peer: String,
     /// The event kind, in camel case: `brokerRemoved`, `topicNew`, …
+    #[cfg_attr(test, schemars(extend("x-extensible-enum" = [
+        "userChanged", "settingsChanged", "brokerDrained", "brokerUndrained", "brokerSuspended",
+        "brokerResumed", "viewChanged", "permissionChanged", "mappingsDropped", "leaderElected",
+        "membersChanged", "memberChangeAsked", "nodeDrained", "nodeUndrained", "clusterRestored",
+        "evictionGuardChanged", "brokerRemoved", "brokerNameGone", "topicGone", "brokerRegistered",
+        "topicsChanged", "conflict", "replicaAdded", "replicaRestarted", "replicaCaughtUp",
+        "switchoverStarted", "masterFenced", "switchoverAborted", "replicaMoved", "replicasRemoved",
+        "masterElected", "masterLost", "masterConfirmed", "syncStateSetChanged", "groupImported",
+        "maintenanceChanged", "topicNew", "topicChanged", "kvChanged"
+    ])))]
     pub kind: String,
-    /// Broker name, if the event is about one.
+    /// The broker name, if the event is about one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broker: Option<String>,
-    /// Topic, if the event is about one.
+    /// The topic, if the event is about one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
     /// What happened and why, in a sentence.
     pub what: String,
 }
 
+/// The current state of a subject, and how it came about.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "History"))]
 pub(crate) struct MarkedHistory {
     #[serde(flatten)]
     pub(crate) history: HistoryView,
-    /// The marked broker names among the subject and those that host it.
+    /// Only with `about`. The marked broker names among the subject and those that host it.
     #[serde(default)]
+    #[cfg_attr(test, schemars(!default, skip_serializing_if = "without_about"))]
     pub(crate) marked: Vec<MarkedName>,
-    /// For a topic: whether it has a writable queue.
+    /// Only for a topic: whether producers have a queue to send to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) writable: Option<bool>,
     /// For a topic or a broker name: where the topic, or which topics, are routed although the master lacks them.
     #[serde(default)]
+    #[cfg_attr(test, schemars(!default, skip_serializing_if = "without_about"))]
     pub(crate) unlisted: Vec<Unlisted>,
     /// For a lost broker name: the topics that have had no route since.
     #[serde(default)]
+    #[cfg_attr(test, schemars(!default, skip_serializing_if = "without_about"))]
     pub(crate) lost_topics: LostTopics,
     /// For a topic whose route has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -92,6 +117,7 @@ pub(crate) struct MarkedHistory {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct MarkedName {
     pub(crate) broker: Name,
     pub(crate) marks: Vec<Mark>,
@@ -100,10 +126,13 @@ pub(crate) struct MarkedName {
 /// Selects a page of the history.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct ChangesQuery {
+    /// A substring to match, ignoring case.
     pub(crate) search: String,
+    /// Items to skip.
     pub(crate) offset: usize,
-    /// Empty for all sections.
+    /// Select only these sections, separated by commas.
     #[serde(deserialize_with = "comma_separated")]
     pub(crate) sections: Vec<Section>,
 }
@@ -114,8 +143,9 @@ fn comma_separated<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Sec
     names.map(|name| Section::deserialize(StrDeserializer::<D::Error>::new(name))).collect()
 }
 
-/// An item of `GET /api/v1/changes`.
+/// A record with its section.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline, rename = "Change"))]
 pub(crate) struct SectionedRecord {
     #[serde(flatten)]
     pub(crate) record: RecordView,

@@ -4,9 +4,10 @@ use raft::{Member, MemberChange, NodeId};
 use serde::{Deserialize, Serialize};
 use std::ops::Not;
 
-/// `POST /api/v1/members`: one membership change. Responds with the members once the change is complete.
+/// One membership change. `address` is a peer address, and a new ID must never have been used.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", tag = "change", deny_unknown_fields)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MemberChange"))]
 pub enum MemberChangeRequest {
     /// Add a waiting node as a learner.
     Add {
@@ -27,7 +28,8 @@ pub enum MemberChangeRequest {
         /// Retire a working node although the cluster or a broker needs it.
         #[serde(default, skip_serializing_if = "Not::not")]
         force: bool,
-        /// Only check the change. A node of 0.1.4 refuses the unknown field, and so changes nothing either.
+        /// Only check the change.
+        // A node of 0.1.4 refuses the unknown field, and so changes nothing either.
         #[serde(default, skip_serializing_if = "Not::not")]
         dry_run: bool,
     },
@@ -70,17 +72,22 @@ impl From<MemberChangeRequest> for MemberChange {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct TransferRequest {
+    /// The new leader's ID; by default, any voter.
     pub(crate) to: Option<NodeId>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct TransferResponse {
+    /// The new leader's ID.
     pub(crate) leader: NodeId,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct DrainRequest {
     /// Drain even if no other node is ready.
     #[serde(default)]

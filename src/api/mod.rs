@@ -9,6 +9,7 @@ mod cluster;
 mod controller;
 mod history;
 mod members;
+pub(crate) mod openapi;
 mod request;
 pub(crate) mod routes;
 mod settings;

@@ -23,6 +23,7 @@ pub(crate) struct Endpoint<In, Out> {
 }
 
 /// A response that is not one JSON document of a Rust type: text, a file or a stream.
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) enum Raw {}
 
 /// An encoded request, whose response is an `Out`.

@@ -15,6 +15,11 @@ macro_rules! routes {
         };)*
 
         pub(super) static ALL: &[&Route] = &[$(&$name.route),*];
+
+        #[cfg(test)]
+        pub(super) fn describe_all(document: &mut openapi::generate::Document) {
+            $(document.describe(&$name);)*
+        }
     };
 }
 

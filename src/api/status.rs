@@ -8,13 +8,16 @@ use std::collections::BTreeMap;
 /// The parameters of a request for a node's status.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct HashQuery {
+    /// Add `stateHash`, which is slow to compute.
     pub(crate) hash: bool,
 }
 
-/// `GET /api/v1/status`.
+/// The status of one node.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Status"))]
 pub struct StatusView {
     /// The program version.
     pub version: String,
@@ -28,17 +31,23 @@ pub struct StatusView {
     pub known_version: u8,
     /// This node's id.
     pub node_id: u64,
-    /// The cluster id, in hex.
+    /// The cluster's ID in hex; null until the node has joined one.
     pub cluster_id: Option<String>,
     /// The data directory id, in hex.
     pub directory_id: String,
     /// `voter` or `learner`; for a non-member, `waiting`, `removed` or `stopping`.
+    #[cfg_attr(test, schemars(extend("x-extensible-enum" = ["voter", "learner", "waiting", "removed", "stopping"])))]
     pub role: String,
-    /// Whether this node serves lookups.
+    /// Whether clients should use the node.
     pub ready: bool,
-    /// Why the node is not ready; empty if it is.
+    /// Why it is not ready, as a sentence; empty if it is.
     pub not_ready_because: String,
-    /// The same reason as a stable code. `None` if the node is ready, or runs a release without codes.
+    /// The same reason as a code; null if it is ready.
+    #[cfg_attr(test, schemars(extend("x-extensible-enum" = [
+        "no-cluster", "no-leader", "catching-up", "old-cluster-version", "lagging", "disk-full",
+        "too-stale", "left-behind", "diverged", "removed", "stopping", "drained", "adopting",
+        "waiting-for-brokers", "opening-port", "listen-failed", "not-a-voter"
+    ])))]
     pub not_ready_code: Option<String>,
     /// Whether the node is serving without a leader, so responses may be stale.
     pub stale: bool,
@@ -66,7 +75,7 @@ pub struct StatusView {
     pub purged_index: Option<u64>,
     /// Index of the last entry in the newest snapshot.
     pub snapshot_index: Option<u64>,
-    /// Size of the log.
+    /// The size of the log.
     pub log_bytes: u64,
     /// Topics, brokers, broker groups and clusters in the tables.
     pub counts: CountsView,
@@ -75,7 +84,8 @@ pub struct StatusView {
     pub state_hash: Option<String>,
     /// Members, voters first.
     pub members: Vec<MemberView>,
-    /// Nodes whose tables differed from this node's at the same log index. Should always be empty.
+    /// Nodes whose tables differed from this node's at the same revision. Includes this node if it is the one that
+    /// diverged.
     pub diverged_from: Vec<u64>,
     /// The node's alerts as a single string; empty if there are none.
     pub alert: String,
@@ -83,7 +93,7 @@ pub struct StatusView {
     pub alerts: Vec<NodeAlert>,
     /// Keys of acknowledged cluster alerts, each with the seconds until the acknowledgment expires.
     pub acknowledged: BTreeMap<String, u64>,
-    /// The address for clients.
+    /// The advertised RocketMQ address.
     pub client_address: Option<String>,
     /// The address of the HTTP port.
     pub http_address: Option<String>,
@@ -91,30 +101,31 @@ pub struct StatusView {
     pub drained: bool,
     /// Whether the node is still catching up after startup, or lags behind the leader.
     pub behind: bool,
-    /// Free space on the node's disk.
+    /// Free space on the data directory's disk.
     pub disk_free_bytes: Option<u64>,
-    /// Age of the newest snapshot.
+    /// The age of the newest snapshot.
     pub snapshot_age_seconds: Option<u64>,
     /// The `aclMode` in effect.
     pub acl_mode: Option<AclMode>,
     /// Whether the node has no `aclMode` of its own, and enforces because most other voters do.
     #[serde(default)] // 0.1.4 does not send it.
     pub acl_mode_inherited: bool,
-    /// The `aclOpenReads` in effect. `None` for releases before 0.2.0.
+    /// Whether reads need no signature; null for releases before 0.2.0.
     pub acl_open_reads: Option<bool>,
-    /// Equal on nodes whose HTTP ports accept the same tokens. `None` without that port, and before 0.2.0.
+    /// Equal on nodes that accept the same tokens; up to 2 s old.
     pub tokens_digest: Option<String>,
     /// Certificate expiry times by purpose, in seconds since the Unix epoch.
     pub certificates_not_after: BTreeMap<String, u64>,
 }
 
-/// A member of the Raft group.
+/// A member of the Raft group, as one node sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Member"))]
 pub struct MemberView {
-    /// Node id.
+    /// The node's ID.
     pub id: u64,
-    /// Peer address.
+    /// The peer address.
     pub address: String,
     /// The member's data directory id, in hex.
     pub directory_id: String,
@@ -129,20 +140,23 @@ pub struct MemberView {
     pub matched_index: Option<u64>,
 }
 
-/// An alert raised by a single node.
+/// An alert that one node raises.
 #[derive(Debug, Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NodeAlert {
     /// Identifies the alert on this node.
     pub key: String,
     /// A stable identifier of the cause.
+    #[cfg_attr(test, schemars(with = "String"))]
     pub(crate) code: AlertCode,
     /// What is wrong, and what to do.
     pub text: String,
 }
 
-/// Sizes of the tables.
+/// The sizes of the tables.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct CountsView {
     /// Topics.
     pub topics: usize,
@@ -150,6 +164,6 @@ pub struct CountsView {
     pub brokers: usize,
     /// Broker groups.
     pub broker_names: usize,
-    /// Clusters.
+    /// RocketMQ clusters.
     pub clusters: usize,
 }

@@ -3,9 +3,10 @@
 use serde::{Deserialize, Serialize};
 use storage::user::Role;
 
-/// An element of `GET /api/v1/users`.
+/// A user of the RocketMQ port.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "User"))]
 pub(crate) struct UserView {
     /// The name that the user signs requests with.
     pub access_key: String,
@@ -15,24 +16,25 @@ pub(crate) struct UserView {
     pub secret_count: usize,
 }
 
-/// `POST /api/v1/users`.
+/// One change to the users.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "change", rename_all = "camelCase", rename_all_fields = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "UserChange"))]
 pub(crate) enum UserChangeRequest {
     /// Adds a user, or replaces it.
     Put {
-        /// The user's name.
+        /// 1 to 128 ASCII characters, without spaces and `?`.
         access_key: String,
         /// The user's permissions.
         role: Role,
-        /// One or two secret keys, one per line.
+        /// One secret of 7 to 128 bytes, or two on separate lines.
         secrets: String,
     },
     /// Deletes a user.
     Delete {
         /// The user's name.
         access_key: String,
-        /// Allows deleting the last user.
+        /// Allows deleting the last user, which opens the port.
         #[serde(default)]
         force: bool,
     },

@@ -11,33 +11,54 @@ pub(crate) const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct WatchQuery {
     /// The last revision that the client has seen. Defaults to the current one.
     pub(crate) from: Option<u64>,
-    /// The cluster that `from` refers to.
+    /// From the `start` event. Send it when you resume, so that a new cluster rejects the old revision.
     pub(crate) cluster_id: Option<String>,
+    /// Watch only this topic and its brokers.
     pub(crate) topic: Option<String>,
+    /// Send `events` instead of `changes`, as the Rust client needs.
     #[serde(default)]
     pub(crate) typed: bool,
 }
 
-/// The data of one server-sent event.
+/// The data of a server-sent event. `event` repeats its name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "camelCase", rename_all_fields = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) enum WatchEvent {
-    /// The first event: changes after this revision follow.
-    Start { revision: u64, node: u64, cluster_id: String },
+    /// The first event. Changes after `revision` follow.
+    Start {
+        revision: u64,
+        /// The node that serves the watch.
+        node: u64,
+        /// Send it when you resume.
+        cluster_id: String,
+    },
     /// The changes in one revision. If `incomplete` is set, some may be missing from the list.
     Changes { revision: u64, changes: Vec<RecordView>, incomplete: bool },
-    /// In place of `Changes`, for a Rust client. Each is an encoded [`Event`](crate::Event).
-    Events { revision: u64, events: Vec<Value>, incomplete: bool },
-    /// The route of the watched topic as clients receive it; null if there is none.
-    Route { revision: u64, topic: String, route: Value },
-    /// Nothing more happened up to this revision.
+    /// In place of `changes`, with `typed`.
+    Events {
+        revision: u64,
+        /// Each is the Rust type `Event`, as it serializes.
+        #[cfg_attr(test, schemars(with = "Vec<serde_json::Map<String, Value>>"))]
+        events: Vec<Value>,
+        incomplete: bool,
+    },
+    /// Only with `topic`. Sent once the watch has caught up, and after each change of the route.
+    Route {
+        revision: u64,
+        topic: String,
+        #[cfg_attr(test, schemars(extend("$ref" = "#/components/schemas/Route")))]
+        route: Value,
+    },
+    /// Sent every three seconds. You have everything up to `revision`.
     Progress { revision: u64 },
-    /// Final event: the next changes are no longer in the history.
+    /// The last event: the next changes are no longer in the history. Reload the state, and watch from its revision.
     Compacted { message: String },
-    /// Final event: the client can resume on another node.
+    /// The last event. Resume on another node.
     Unavailable { message: String },
 }
 

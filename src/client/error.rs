@@ -1,6 +1,6 @@
 //! Why a request has failed, and whether it may have been applied. No other code decides that from a reply or its absence.
 
-use super::http::HttpResponse;
+use super::response::HttpResponse;
 use crate::namesrv::operations::is_dry_run;
 use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
 use crate::remoting::protocol::remarks;

@@ -1,6 +1,6 @@
 //! An HTTP client for the nodes' API, with one connection per request.
 
-use super::{CallError, Error, Identity, within};
+use super::{CallError, Error, HttpResponse, Identity, within};
 use crate::api::{self, Access, PROGRAM_HEADER};
 use crate::limits::HTTP_RESPONSE_BYTES_MAX;
 use crate::remoting::error_code::{ErrorCode, HTTP_HEADER};
@@ -16,24 +16,6 @@ use raft::util::spawn;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 use tokio_util::task::AbortOnDropHandle;
-
-/// An HTTP response whose body has been read in full.
-pub(crate) struct HttpResponse {
-    pub(crate) status: StatusCode,
-    pub(crate) error_code: Option<ErrorCode>,
-    pub(crate) body: String,
-}
-
-impl HttpResponse {
-    /// Describes a non-200 response.
-    pub(crate) fn describe(&self, address: &str) -> String {
-        // Errors are plain text, except for an unknown path or method.
-        let json: serde_json::Value = serde_json::from_slice(self.body.as_bytes()).unwrap_or_default();
-        let why = json["error"].as_str().or(Some(self.body.trim())).filter(|why| !why.is_empty());
-        let why = why.or(self.status.canonical_reason()).unwrap_or_default();
-        format!("{address} returned {}: {why}", self.status.as_u16())
-    }
-}
 
 /// Sends a request to the JSON API at `host:port`.
 pub(crate) async fn call<T: DeserializeOwned>(
@@ -169,24 +151,5 @@ impl Download {
     pub(crate) async fn chunk(&mut self) -> Result<Option<Bytes>, String> {
         let frame = within(self.timeout, async { Ok(self.response.frame().await.transpose()?) }).await?;
         Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn error_is_described_as_text_whatever_its_body() {
-        for (body, expected) in [
-            (r#"{"code":"not-found","error":"unknown path /x"}"#, "a:1 returned 404: unknown path /x"),
-            ("plain text\n", "a:1 returned 404: plain text"),
-            ("[1]", "a:1 returned 404: [1]"),
-            ("", "a:1 returned 404: Not Found"),
-        ] {
-            let response =
-                HttpResponse { status: StatusCode::NOT_FOUND, error_code: None, body: body.into() };
-            assert_eq!(response.describe("a:1"), expected);
-        }
     }
 }

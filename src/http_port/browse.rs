@@ -2,7 +2,7 @@
 //! revision: a lagging node's own view is exactly what an operator wants to see.
 
 use super::lists::{self, Lookup};
-use super::routes::Serve;
+use super::serve::Serve;
 use super::{member_lookups, replies};
 use crate::api::{ClusterSetting, MemberAnswer, NodeSetting, SettingsView, routes};
 use crate::namesrv::handlers::NodeSettings;
@@ -92,7 +92,7 @@ fn settings(table: &RouteInfo, own: &NodeSettings) -> SettingsView {
         name: setting.name.to_owned(),
         value: now.remove(setting.name),
         default: setting.default.to_owned(),
-        help: setting.help.map(str::to_owned),
+        help: setting.help.unwrap_or_default().to_owned(),
     });
     let set = own.shown.iter().filter(|(_, value)| !value.is_empty());
     let node = set.map(|(name, value)| NodeSetting { name: name.to_string(), value: value.to_string() });

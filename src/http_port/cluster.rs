@@ -21,8 +21,6 @@ use storage::command::AcknowledgeAlert;
 use storage::limits::NAME_BYTES_MAX;
 use tokio::time::Instant;
 
-/// Default timeout for the members' responses.
-const RESPONSE_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The maximum timeout that a request may specify.
 const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_secs(30);
 /// Timeout for asking the members which groups an alert is about. A command waits 3 s for the whole request.
@@ -35,7 +33,7 @@ pub(super) async fn show(
     State(running): State<RunningNode>,
     Query(query): Query<ClusterQuery>,
 ) -> Json<ClusterView> {
-    let within = query.timeout_ms.map_or(RESPONSE_TIMEOUT, Duration::from_millis);
+    let within = Duration::from_millis(query.timeout_ms.unwrap_or(ClusterQuery::TIMEOUT_MS));
     Json(survey(&running, query.hash, within.min(RESPONSE_TIMEOUT_MAX)).await)
 }
 

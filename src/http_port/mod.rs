@@ -2,9 +2,8 @@
 //! and brokers need it only if they fetch their nameserver list from it.
 //!
 //! - [`server`] accepts connections, limited by [`slots`].
-//! - [`authorize`] checks tokens and [`host_names`], and [`routes`] handles the requests.
+//! - [`authorize`] checks tokens and [`host_names`], and [`routes`] handles the requests of [the API](crate::api).
 //! - [`replies`] bounds the memory of large responses.
-//! - [`openapi`] describes all routes; a new route or field belongs in `openapi.yaml`.
 //! - [`page`] is the web page, which reads from [`browse`].
 //! - [`watch`] streams changes.
 
@@ -26,12 +25,12 @@ mod lists;
 mod member_lookups;
 pub(crate) mod membership;
 mod metrics;
-mod openapi;
 mod page;
 mod replies;
 mod retirement;
 mod route;
 mod routes;
+mod serve;
 mod server;
 mod slots;
 mod users;

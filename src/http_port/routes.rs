@@ -2,9 +2,10 @@
 
 use super::metrics::{self, NodeMetrics};
 use super::replies;
-use super::{address_server, cluster, controller, drain, fleet, membership, openapi, users};
+use super::serve::Serve;
+use super::{address_server, cluster, controller, drain, fleet, membership, users};
 use crate::api::{
-    ConfigView, Endpoint, Freshness, HashQuery, HistoryQuery, HistoryView, MarkedHistory, routes,
+    ConfigView, Freshness, HashQuery, HistoryQuery, HistoryView, MarkedHistory, openapi, routes,
 };
 use crate::namesrv::health::SAMPLE_TOPICS;
 use crate::node::RunningNode;
@@ -12,10 +13,8 @@ use crate::node::status::Readiness;
 use axum::Json;
 use axum::Router;
 use axum::extract::{FromRef, Query, State};
-use axum::handler::Handler;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodFilter, on};
 use raft::util::on_thread;
 use storage::settings::{SettingKind, Settings};
 
@@ -32,19 +31,6 @@ impl FromRef<HttpPort> for RunningNode {
     }
 }
 
-/// Adds a route of the table to a router.
-pub(super) trait Serve<S> {
-    fn serve<In, Out, T: 'static>(self, endpoint: &Endpoint<In, Out>, handler: impl Handler<T, S>) -> Self;
-}
-
-impl<S: Clone + Send + Sync + 'static> Serve<S> for Router<S> {
-    fn serve<In, Out, T: 'static>(self, endpoint: &Endpoint<In, Out>, handler: impl Handler<T, S>) -> Self {
-        // The table has only methods that the router knows.
-        let Ok(method) = MethodFilter::try_from(endpoint.route.method.clone()) else { return self };
-        self.route(endpoint.route.path, on(method, handler))
-    }
-}
-
 pub(super) fn router(running: RunningNode, node_metrics: NodeMetrics) -> Router {
     Router::new()
         .serve(&routes::CHECK_ROOT, readyz)
@@ -55,8 +41,8 @@ pub(super) fn router(running: RunningNode, node_metrics: NodeMetrics) -> Router 
         .serve(&routes::METRICS, metrics)
         .serve(&routes::NAMESERVERS, address_server::list)
         .serve(&routes::NAMESERVERS_OF_SUBGROUP, address_server::list)
-        .serve(&routes::API, openapi::show)
-        .serve(&routes::OPENAPI, openapi::show)
+        .serve(&routes::API, document)
+        .serve(&routes::OPENAPI, document)
         .serve(&routes::STATUS, status)
         .serve(&routes::CLUSTER, cluster::show)
         .serve(&routes::CONTROLLER, controller::show)
@@ -80,6 +66,10 @@ pub(super) fn router(running: RunningNode, node_metrics: NodeMetrics) -> Router 
         .serve(&routes::IMPORT, controller::import)
         .serve(&routes::MAINTAIN, controller::maintain)
         .with_state(HttpPort { running, metrics: node_metrics })
+}
+
+async fn document() -> impl IntoResponse {
+    ([(header::CONTENT_TYPE, "application/json")], openapi::DOCUMENT)
 }
 
 /// Reports that the process is running. The check does not depend on a leader: restarting the survivors of a
@@ -124,16 +114,13 @@ async fn config(State(running): State<RunningNode>) -> Response {
     Json(ConfigView { node: running.shown_settings.as_ref().clone(), cluster }).into_response()
 }
 
-/// Default number of records in a history.
-const HISTORY_LIMIT: usize = 100;
-
 async fn history(State(running): State<RunningNode>, Query(query): Query<HistoryQuery>) -> Response {
     // A lagging node would report existing names as unknown.
     let table = match Freshness::default().table(&running).await {
         Ok(table) => table,
         Err(error) => return error.into_response(),
     };
-    let limit = query.limit.unwrap_or(HISTORY_LIMIT);
+    let limit = query.limit.unwrap_or(HistoryQuery::LIMIT);
     let kv = query.namespace.zip(query.key);
     match (query.about, query.setting, query.user, query.view, query.section, kv) {
         (Some(about), None, None, None, None, None) => {

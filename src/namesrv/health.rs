@@ -86,20 +86,29 @@ fn present<const N: usize>(marks: [(bool, Mark); N]) -> Vec<Mark> {
 /// A broker name. It has no members if it is only drained, controlled, displaced or lost.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "BrokerGroup"))]
 pub(crate) struct GroupHealth {
+    /// The broker name.
     pub(crate) broker: Name,
+    /// The RocketMQ cluster, if known.
     pub(crate) cluster: Option<Name>,
+    /// The number of topics on it.
     pub(crate) topics: usize,
     /// The name's own marks, and those of its members.
     pub(crate) marks: Vec<Mark>,
+    /// Who drained it.
     pub(crate) drained_by: Option<Name>,
+    /// When it was drained.
     pub(crate) drained_unix_ms: Option<u64>,
+    /// Why, if they said so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) drain_reason: Option<Name>,
+    /// The registered processes.
     pub(crate) members: Vec<MemberHealth>,
+    /// The processes that died within the last hour and have not returned, as they were last registered.
     #[serde(default)]
     pub(crate) lost: Vec<LostProcess>,
-    /// Names the brokers in a conflict, and the setting to change.
+    /// With the mark `conflict`, the two brokers and the setting to change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) conflict: Option<String>,
 }
@@ -121,13 +130,21 @@ impl GroupHealth {
 /// A registered broker process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct MemberHealth {
+    /// The broker ID; 0 for a master.
     pub(crate) id: i64,
+    /// The registered `ip:port`.
     pub(crate) address: Name,
+    /// The address that slaves replicate from.
     pub(crate) ha_address: Option<Name>,
+    /// The time since its last heartbeat to any node, if known.
     pub(crate) idle_ms: Option<u64>,
+    /// The idle time after which it is removed.
     pub(crate) timeout_ms: u64,
+    /// Those of the process alone.
     pub(crate) marks: Vec<Mark>,
+    /// With the mark `one-node`, the ID of that node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) only_node: Option<NodeId>,
 }

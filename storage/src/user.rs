@@ -32,6 +32,7 @@ impl fmt::Debug for Secret {
 /// What a user may do. Each role includes those before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(feature = "test-kit", derive(schemars::JsonSchema))]
 pub enum Role {
     /// May read routes, lists and KV entries.
     Client,

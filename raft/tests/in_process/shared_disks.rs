@@ -41,7 +41,7 @@ async fn nodes_outlast_a_stall_of_all_disks_that_ends_unevenly() {
         sleep(Duration::from_secs(2)).await;
     }
     eventually("the alerts end", || (1..=3).all(|id| cluster.node(id).status().alerts.is_empty())).await;
-    assert_eq!(failed(&cluster), []);
+    assert_eq!(failed(&cluster), [0_u64; 0]);
     cluster.node(leader).propose(put("k", "2"), in_secs(5)).await.unwrap();
     cluster.stop().await;
 }
@@ -55,7 +55,7 @@ async fn node_with_a_dead_disk_exits_only_while_a_majority_can_write() {
     hang(&cluster, leader, &[hung]).await;
     cluster.kill(other);
     sleep(OBSERVED_FOR).await;
-    assert_eq!(failed(&cluster), []);
+    assert_eq!(failed(&cluster), [0_u64; 0]);
     cluster.start(other).await;
     eventually("it exits", || failed(&cluster) == [hung]).await;
 }
@@ -65,5 +65,5 @@ async fn single_node_outlasts_a_dead_disk() {
     let cluster = Cluster::started(1, |_| ()).await;
     hang(&cluster, 1, &[1]).await;
     sleep(OBSERVED_FOR).await;
-    assert_eq!(failed(&cluster), []);
+    assert_eq!(failed(&cluster), [0_u64; 0]);
 }

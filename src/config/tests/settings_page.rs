@@ -12,7 +12,7 @@ use storage::settings::{SettingKind, Settings, replicated_settings};
 const INTRODUCTION: &str = "\
 # Settings
 
-This page is generated from `src/config/table.rs` and `storage/src/settings.rs` by
+This page is generated from `src/config/table.rs` and `storage/src/settings/table.rs` by
 `WRITE_DOCS=1 cargo test --workspace --lib settings_page`. Do not edit it.
 
 There are three kinds of settings:

@@ -20,11 +20,13 @@ const CLOCK_ORIGIN_S: u64 = 1_767_225_600;
 /// A group as another controller reports it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct ForeignGroup {
+    /// The RocketMQ cluster.
     pub(crate) cluster: Name,
-    /// The reply to code 1012.
+    /// The reply to request code 1012.
     pub(crate) next_id: i64,
-    /// The reply to code 1006.
+    /// The group's part of the reply to request code 1006.
     pub(crate) state: ReplicasInfo,
 }
 

@@ -25,6 +25,7 @@ pub(crate) struct SyncStateData {
 /// One group in the reply to code 1006.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct ReplicasInfo {
     pub(crate) in_sync_replicas: Vec<ReplicaIdentity>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -36,9 +37,10 @@ pub(crate) struct ReplicasInfo {
     pub(crate) sync_state_set_epoch: i32,
 }
 
-/// One replica in the reply to code 1006.
+/// A replica in the reply to request code 1006.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ImportedReplica"))]
 pub(crate) struct ReplicaIdentity {
     #[serde(default)]
     pub(crate) alive: bool,

@@ -40,13 +40,15 @@ impl Order {
     }
 }
 
-/// The result of an [`Order`].
+/// After `prepareStop`, the replica may stop once `obstacle` and `successor` are both null.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MaintenanceResult"))]
 pub(crate) struct Maintained {
+    /// The broker name.
     pub(crate) broker: Name,
-    /// What changed, in a sentence.
+    /// What changed, in a sentence; null if nothing did.
     pub(crate) change: Option<String>,
-    /// Why the group cannot spare the replica yet.
+    /// Why the group cannot spare the replica yet. Ask again.
     pub(crate) obstacle: Option<String>,
     /// The replica that must take over before the master stops.
     pub(crate) successor: Option<i64>,

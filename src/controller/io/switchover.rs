@@ -36,10 +36,13 @@ const SERVICE_WAIT: Duration = Duration::from_secs(30);
 /// What an election would do.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct Preview {
+    /// The winner's replica id.
     pub(crate) winner: Option<i64>,
     /// Whether the election would go ahead, despite any objections.
     pub(crate) allowed: bool,
+    /// What speaks against the winner.
     pub(crate) objections: Vec<String>,
     /// How far the winner's log is behind the longest.
     pub(crate) bytes_at_risk: Option<i64>,

@@ -18,10 +18,13 @@ pub(in crate::controller) const COPY_MAPPING: &str = "Slaves never copy it, so s
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct HiddenTopic {
     pub(crate) topic: Name,
-    /// The command that creates it again, or that brings back the master which has its mapping.
+    /// The `mqadmin` command that creates it again, without its attributes (`-a`) and order (`-o`), which the nodes do
+    /// not know. For a static topic, the command that switches back to the former master.
     pub(crate) command: String,
+    /// Whether it is a static topic, whose mapping no slave copies.
     #[serde(default)]
     pub(crate) is_static: bool,
 }

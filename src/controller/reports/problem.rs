@@ -14,9 +14,15 @@ use serde::{Deserialize, Serialize};
 use storage::controller::{Candidate, GroupPhase, id_list};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct Problem {
     /// A stable identifier.
+    #[cfg_attr(test, schemars(extend("x-extensible-enum" = [
+        "new", "electing", "no-in-sync-replica", "imported", "restored", "unknown-history",
+        "role-not-taken", "plain-master", "awaiting-replicas", "log-lost", "switching", "paused", "excluded"
+    ])))]
     pub(crate) code: String,
+    /// What is wrong, and what to do.
     pub(crate) text: String,
 }
 

@@ -15,9 +15,11 @@ const STOPPING: &str = "stopping";
 /// The parameters of `GET /api/v1/controller`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct StatusQuery {
+    /// Select only this broker name.
     pub(crate) broker: Option<Name>,
-    /// Whether to list every hidden and uncopied topic.
+    /// List every hidden and uncopied topic, instead of the first ten of each list.
     pub(crate) all_topics: bool,
 }
 
@@ -27,15 +29,20 @@ impl StatusQuery {
     }
 }
 
-/// A group in `GET /api/v1/controller`.
+/// The replicas of one broker name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ControlledGroup"))]
 pub(crate) struct GroupStatus {
+    /// The broker name.
     pub(crate) broker: Name,
+    /// The RocketMQ cluster.
     pub(crate) cluster: Name,
+    /// The master's replica ID.
     pub(crate) master: Option<i64>,
     pub(crate) master_address: Option<Name>,
     pub(crate) master_epoch: i32,
+    /// The IDs of the in-sync replicas.
     pub(crate) sync_state_set: Vec<i64>,
     pub(crate) sync_state_set_epoch: i32,
     pub(crate) replicas: Vec<ReplicaStatus>,
@@ -43,39 +50,51 @@ pub(crate) struct GroupStatus {
     pub(crate) problem: Option<Problem>,
     #[serde(default)]
     pub(crate) maintenance: Vec<Maintenance>,
-    /// The first few, or all.
+    /// Topics that the master lacks, or has fewer queues of, since an election in the last hour.
     #[serde(default)]
     pub(crate) hidden_topics: Vec<HiddenTopic>,
-    /// A node of 0.1.4 lists all instead.
+    /// The number of hidden topics, listed or not.
+    // A node of 0.1.4 lists all instead.
     #[serde(default)]
     pub(crate) hidden_topic_count: usize,
+    /// The members of the SyncStateSet that have lacked topics of their master for two minutes.
     #[serde(default)]
     pub(crate) uncopied_topics: Vec<Uncopied>,
 }
 
-/// A directive that applies to a group.
+/// What an operator has ordered for a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Maintenance {
     /// A stable identifier.
+    #[cfg_attr(test, schemars(extend("x-extensible-enum" = ["all-paused", "paused", "excluded", "stopping"])))]
     code: String,
     /// The replica.
     id: Option<i64>,
+    /// A sentence, with the operator's reason.
     pub(crate) text: String,
+    /// Who ordered it.
     pub(crate) by: Name,
+    /// When.
     unix_ms: u64,
 }
 
+/// A replica. The nullable fields come from heartbeats, and are null without a recent one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Replica"))]
 pub(crate) struct ReplicaStatus {
     pub(crate) id: i64,
     pub(crate) address: Name,
+    /// Whether it is in the SyncStateSet.
     pub(crate) in_sync: bool,
     pub(crate) alive: bool,
     /// The fields below come from heartbeats, and are absent if no node has a recent one.
     pub(crate) idle_ms: Option<u64>,
+    /// The epoch that it reports.
     pub(crate) epoch: Option<i32>,
+    /// The end of its commit log.
     pub(crate) max_offset: Option<i64>,
     /// How far the commit log is behind the master's. The two heartbeats may be up to a second apart.
     /// Absent if a replica outside the set is ahead, because its log may be another one.

@@ -7,12 +7,14 @@ use std::fmt;
 use storage::command::Name;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct Uncopied {
-    /// The replica.
+    /// The replica ID.
     pub(crate) id: i64,
     /// The first few, or all.
     pub(crate) topics: Vec<Name>,
-    /// A node of 0.1.4 lists all instead.
+    /// The number of these topics, listed or not.
+    // A node of 0.1.4 lists all instead.
     #[serde(default)]
     pub(crate) count: usize,
 }

@@ -1,4 +1,4 @@
-// The types that the page's modules share. Not served. scripts/lint.sh generates openapi.d.ts from openapi.yaml.
+// The types that the page's modules share. Not served. scripts/lint.sh generates openapi.d.ts from openapi.json.
 
 /// <reference lib="es2024" />
 

@@ -29,7 +29,7 @@ const summary = ({ mark, groups }) => `${counted(groups.length, 'broker name')} 
 /** @type {(fleet: Fleet) => string} */
 const unwritableSummary = (fleet) => `${counted(fleet.unwritableTopics.count, 'topic')} not writable`;
 
-/** @type {(lost: Fleet['lostTopics']) => string | false} */
+/** @type {(lost: Fleet['lostTopics'] | undefined) => string | false} */
 const lostSummary = (lost) => lost !== undefined && (lost.count > 0 || lost.incomplete)
   && `${lost.count > 0 ? `${lost.incomplete ? 'at least ' : ''}${counted(lost.count, 'topic')}` : 'topics may be'} without a route`;
 
@@ -73,7 +73,7 @@ const someLinks = (names, total, toLink) => firstOf(names.toSorted(natural).slic
 
 /**
  * Names the topics that lost their last route with one broker name, or with any.
- * @type {(lost: Fleet['lostTopics'], broker?: string) => Content}
+ * @type {(lost: Fleet['lostTopics'] | undefined, broker?: string) => Content}
  */
 export function lostNotice(lost, broker) {
   const summary = lostSummary(lost);

@@ -10,7 +10,7 @@ pub(crate) use feed::Feed;
 use raft::util::spawn;
 
 use super::error::ApiError;
-use super::routes::Serve;
+use super::serve::Serve;
 use super::slots::HandlerGuard;
 use crate::api::{PROGRESS_INTERVAL, WatchEvent, WatchQuery, routes};
 use axum::body::Body;

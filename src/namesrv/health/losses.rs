@@ -12,6 +12,7 @@ pub(super) const LOST_FOR_MS: u64 = 60 * 60 * 1000;
 
 /// A process that died without unregistering, as it was last registered.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct LostProcess {
     pub(crate) id: i64,
     pub(crate) address: Name,

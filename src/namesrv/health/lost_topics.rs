@@ -151,7 +151,9 @@ impl Routeless {
     }
 }
 
+/// The topics of class `user` that lost their last route with a broker name that is marked `lost`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct LostTopics {
     #[serde(flatten)]
     pub(crate) topics: TopicSample,

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 /// Something about a broker name or process that an operator should see. The most severe is first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) enum Mark {
     Conflict,
     Lost,
@@ -23,11 +24,13 @@ pub(crate) enum Mark {
     OneNode,
     /// A mark of a newer release.
     #[serde(other)]
+    #[cfg_attr(test, schemars(skip))]
     Unknown,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 enum Level {
     Bad,
     Info,
@@ -35,14 +38,18 @@ enum Level {
     Warn,
 }
 
-/// How to present a mark. `GET /api/v1/fleet` serves these, so that no client has its own.
+/// How to present a mark. The nodes serve these, so that no client has its own.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct MarkInfo {
     id: Mark,
+    #[cfg_attr(test, schemars(extend("x-closed" = true)))]
     level: Level,
+    /// A label.
     text: String,
-    /// Follows "2 broker names".
+    /// Follows a count of broker names.
     phrase: String,
+    /// A sentence.
     meaning: String,
 }
 

@@ -8,7 +8,9 @@ use storage::RouteInfo;
 /// The number of broker names that a problem lists.
 const LISTED_MAX: usize = 5;
 
+/// The entry in `ORDER_TOPIC_CONFIG` from which producers take a topic's queues.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct OrderEntry {
     value: String,
     /// Why sends fail, if they do.

@@ -47,6 +47,7 @@ pub(super) fn unwritable_topics(table: &RouteInfo) -> TopicSample {
 /// A zone whose clients have no writable queue of some topics, although other zones have one. A client in zone mode
 /// gets only the masters of its own zone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct StrandedZone {
     /// In lower case, as lookups compare it.
     pub(crate) zone: String,
@@ -116,6 +117,7 @@ pub(super) fn zones_stranded_now(table: &RouteInfo) -> Vec<StrandedZone> {
 /// Who creates a topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) enum TopicClass {
     User,
     /// Brokers create these for themselves. Some are never writable.
@@ -138,10 +140,12 @@ impl TopicClass {
     }
 }
 
-/// The size of a set of topics, and its first names.
+/// A set of topics.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct TopicSample {
     pub(crate) count: usize,
+    /// The first 20.
     pub(crate) names: Vec<Name>,
 }
 

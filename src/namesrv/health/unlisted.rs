@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use storage::RouteInfo;
 use storage::command::Name;
 
+/// The topics that stay routed to a master that does not list them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "UnlistedTopics"))]
 pub(crate) struct Unlisted {
     pub(crate) broker: Name,
     pub(crate) topics: TopicSample,

@@ -12,10 +12,11 @@ use storage::overrides::{
 };
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct ViewSpec {
     /// Networks such as `10.0.0.0/8`, and single addresses.
     pub(crate) clients: Vec<String>,
-    /// Registered → reported address.
+    /// The reported address by registered address; both `host:port`, or both `host`.
     pub(crate) addresses: BTreeMap<Name, Name>,
 }
 

@@ -28,6 +28,7 @@ const SUBJECT_FIELDS: [&str; 7] = ["operation", "mode", "subject", "topic", "bro
 /// The outcome of the access check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub enum Verdict {
     /// The request was allowed. It may still have failed.
     Allowed,
@@ -87,9 +88,10 @@ impl AuditedRequest {
     }
 }
 
-/// An element of `GET /api/v1/requests`.
+/// A request on the RocketMQ or HTTP port.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "AuditRecord"))]
 pub struct RequestRecord {
     /// Wall-clock time on the node, in milliseconds since the Unix epoch.
     pub unix_ms: u64,
@@ -101,7 +103,7 @@ pub struct RequestRecord {
     pub code: String,
     /// The topic, broker name or KV key, or the HTTP path.
     pub about: String,
-    /// The outcome of the access check.
+    /// `wouldBeRefused` means that only `aclMode=warn` allowed it.
     pub verdict: Verdict,
     /// The result code, or the HTTP status. For `wouldBeRefused`: what the request would get.
     pub result: i32,
@@ -112,6 +114,7 @@ pub struct RequestRecord {
 /// A filter for audit records.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct AuditQuery {
     /// A substring of the user, the peer or the subject.
     pub about: String,

@@ -187,7 +187,7 @@ impl Api {
     pub(super) fn check(&mut self, request: &str, schema: &str, value: &Value) {
         match self.document.check(schema, value) {
             Ok(matched) => self.matched.extend(matched),
-            Err(why) => panic!("{request} differs from src/http_port/openapi.yaml at {why}\n{value}"),
+            Err(why) => panic!("{request} differs from src/api/openapi/openapi.json at {why}\n{value}"),
         }
     }
 }

@@ -40,6 +40,9 @@ fn responses_match_the_document() {
     let mut unseen: Vec<_> = api.document.properties().difference(&api.matched).cloned().collect();
     // These fields take two minutes to appear.
     unseen.retain(|field| !field.ends_with("/onlyNode") && !field.contains("/uncopiedTopics/items/"));
+    // `compacted` needs a reader that falls behind the whole history. It has the fields of `unavailable`.
+    unseen
+        .retain(|field| api.document.at(field.rsplit_once('/').unwrap().0)["event"]["const"] != "compacted");
     assert!(unseen.is_empty(), "these documented fields never occurred: {unseen:#?}");
 }
 

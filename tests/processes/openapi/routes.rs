@@ -24,7 +24,7 @@ fn document_has_exactly_the_served_routes() {
     let (node, api, _dir) = start(&[]);
     let (served, documented) = (served_routes(&node), api.operations());
     let different: Vec<_> = served.symmetric_difference(&documented).collect();
-    assert!(different.is_empty(), "served or in src/http_port/openapi.yaml, but not both: {different:#?}");
+    assert!(different.is_empty(), "served or in src/api/openapi/openapi.json, but not both: {different:#?}");
     assert_eq!(send(&node, "GET /api/v1/openapi.json").json(), api.document.0);
 }
 

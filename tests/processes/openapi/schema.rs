@@ -75,7 +75,7 @@ impl Document {
             match keyword.as_str() {
                 "$ref" => self.apply(&self.resolve(schema), value, progress)?,
                 "allOf" => self.parts(&pointer).try_for_each(|part| self.apply(&part, value, progress))?,
-                "oneOf" => self.apply(&self.only_match(&pointer, value)?, value, progress)?,
+                "oneOf" | "anyOf" => self.apply(&self.only_match(&pointer, value)?, value, progress)?,
                 "items" => {
                     for (index, item) in value.as_array().into_iter().flatten().enumerate() {
                         let matched = self.check(&pointer, item).map_err(|why| format!("[{index}]{why}"))?;
@@ -151,7 +151,7 @@ fn constrain(keyword: &str, argument: &Value, value: &Value) -> Result<(), Strin
         "const" | "enum" => list.contains(value),
         // `type` decides whether null is allowed.
         "x-extensible-enum" => value.is_null() || list.contains(value),
-        "minimum" => value.as_f64() >= argument.as_f64(),
+        "minimum" => value.is_null() || value.as_f64() >= argument.as_f64(),
         "maximum" => value.as_f64() <= argument.as_f64(),
         "required" => {
             let mut names = list.iter().map(|name| name.as_str().unwrap());

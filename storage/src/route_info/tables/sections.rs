@@ -10,6 +10,7 @@ use std::sync::Arc;
 /// A part of the history. The records of one command are listed in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "test-kit", derive(schemars::JsonSchema))]
 pub enum Section {
     /// Users, settings, drains, maintenance, address views and write permission.
     Admin,

@@ -1,4 +1,4 @@
-// Orders of names. Pages from several nodes are merged, so these must match src/http_port/lists/order.rs.
+// Orders of names. Pages from several nodes are merged, so these must match src/util/order.rs.
 
 const encoder = new TextEncoder();
 

@@ -54,7 +54,9 @@ mod tests {
                 _ => panic!("{route:?} is not recorded"),
             };
             assert_eq!(route.access, recorded, "{route:?}");
-            for target in [route.path.to_owned(), format!("{}?a=/api/v1/status", route.path)] {
+            // `Access::of` matches no parameter in a path, so such a route can only have the fallback's access.
+            let path = route.path.replace(['{', '*', '}'], "");
+            for target in [format!("{path}?a=/api/v1/status"), path] {
                 assert_eq!(Access::of(&route.method, &target), recorded, "{target}");
                 assert_eq!(Access::of(&Method::PUT, &target), Access::Token, "{target}");
                 assert_eq!(Access::of(&Method::HEAD, &target), Access::of(&Method::GET, &target), "{target}");

@@ -8,8 +8,8 @@ use storage::RouteInfo;
 use storage::command::Name;
 use storage::limits::NAME_BYTES_MAX;
 
-/// The most groups that one acknowledgment can name. Each takes an entry, and the entries of all five alerts
-/// about groups must fit in the 128 that the tables keep.
+/// The most groups that one acknowledgment can name. Each takes an entry, and the entries of all alerts
+/// about groups must fit in [`storage::limits::ACKNOWLEDGED_MAX`].
 pub(crate) const COVERED_GROUPS_MAX: usize = 20;
 
 /// The acknowledgments that have not expired, each with the seconds left.
@@ -49,4 +49,31 @@ pub(crate) type TroubledGroups = BTreeMap<String, BTreeSet<Name>>;
 pub(crate) fn entry(key: &str, broker: &str) -> Name {
     let entry = format!("{key}/{broker}");
     entry.split_at(entry.floor_char_boundary(NAME_BYTES_MAX)).0.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controller::Summary;
+    use raft::{AlertCode, AlertSubject};
+
+    fn codes_about_groups() -> BTreeSet<String> {
+        let codes = AlertCode::ALL.iter().filter(|code| code.subject() == AlertSubject::Groups);
+        codes.map(AlertCode::to_string).collect()
+    }
+
+    /// A full table drops an entry, and an acknowledgment without entries covers every group.
+    #[test]
+    fn all_alerts_about_groups_can_be_acknowledged_at_once() {
+        let entries = codes_about_groups().len() * (1 + COVERED_GROUPS_MAX);
+        assert!(entries <= storage::limits::ACKNOWLEDGED_MAX, "{entries} entries; lower COVERED_GROUPS_MAX");
+    }
+
+    /// Otherwise the alert's acknowledgment would name no group, and so hide one that fails later.
+    #[test]
+    fn controller_lists_the_groups_of_exactly_the_alerts_about_groups() {
+        let listed: BTreeSet<_> =
+            Summary::default().troubled().map(|(key, _)| key.code().to_string()).collect();
+        assert_eq!(listed, codes_about_groups());
+    }
 }

@@ -11,6 +11,9 @@
 //! Name limits apply only to requests that add data, never to deletions or in apply. A log or snapshot with
 //! longer names therefore still loads, and those names can be removed.
 
+/// Maximum number of stored acknowledgments. Apply has no clock, so expired ones stay until they are evicted.
+pub const ACKNOWLEDGED_MAX: usize = 128;
+
 /// Maximum client frame size in either direction, including the length field. Matches RocketMQ's clients and
 /// brokers.
 pub const CLIENT_FRAME_BYTES_MAX: usize = 16 << 20;

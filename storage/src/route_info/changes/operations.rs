@@ -1,11 +1,9 @@
 //! Replicated operational state: member addresses, retired node ids and alert acknowledgments.
 
 use crate::command::{AcknowledgeAlert, MemberAddresses, Name, PublishAddresses, RetireNode};
+use crate::limits::ACKNOWLEDGED_MAX;
 use crate::outcome::Outcome;
 use crate::route_info::RouteInfo;
-
-/// Maximum number of stored acknowledgments. Apply has no clock, so expired ones stay until they are evicted.
-const ACKNOWLEDGED_MAX: usize = 128;
 
 impl RouteInfo {
     /// Returns the addresses that a node has published.

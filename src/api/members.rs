@@ -29,7 +29,6 @@ pub enum MemberChangeRequest {
         #[serde(default, skip_serializing_if = "Not::not")]
         force: bool,
         /// Only check the change.
-        // A node of 0.1.4 refuses the unknown field, and so changes nothing either.
         #[serde(default, skip_serializing_if = "Not::not")]
         dry_run: bool,
     },

@@ -108,9 +108,8 @@ pub struct StatusView {
     /// The `aclMode` in effect.
     pub acl_mode: Option<AclMode>,
     /// Whether the node has no `aclMode` of its own, and enforces because most other voters do.
-    #[serde(default)] // 0.1.4 does not send it.
     pub acl_mode_inherited: bool,
-    /// Whether reads need no signature; null for releases before 0.2.0.
+    /// Whether reads need no signature.
     pub acl_open_reads: Option<bool>,
     /// Equal on nodes that accept the same tokens; up to 2 s old.
     pub tokens_digest: Option<String>,

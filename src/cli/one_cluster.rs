@@ -81,7 +81,7 @@ async fn cluster_of(address: &str, timeout: Duration) -> Result<Option<String>, 
         // A node that is not ready still has its HTTP port.
         Err(failure) if failure.cause == Some(Cause::PortClosed) => by_http().await,
         Err(failure) if failure.is_unanswered() => Err(failure),
-        // A node of 0.1.4, or one that refuses this caller.
+        // A node that refuses this caller.
         _ => Ok(by_http().await.ok().flatten()),
     }
 }

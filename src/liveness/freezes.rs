@@ -255,7 +255,7 @@ impl Freezes {
         before.keys().for_each(|resumed| self.void_verdict(resumed));
     }
 
-    /// Returns what the leader must know. Below cluster version 8 that is nothing, since it might not understand.
+    /// Returns what the leader must know.
     pub(super) fn findings(&self) -> Findings {
         let woken =
             self.suspended.iter().filter(|(_, has_woken)| **has_woken).map(|(key, _)| (key, Finding::Woken));

@@ -41,7 +41,7 @@ pub(super) enum Message {
     Unheard,
     /// The sender asks what this node has seen of these controlled groups.
     Survey(Vec<Name>),
-    /// The sender asks the leader which of these brokers have no session at any node. Since cluster version 9.
+    /// The sender asks the leader which of these brokers have no session at any node.
     Unconnected(Vec<BrokerKey>),
 }
 
@@ -68,7 +68,7 @@ pub(super) enum Finding {
     Frozen(Position),
     /// It is suspended, but has given a sign of life.
     Woken,
-    /// It has no session, and the port of this registration refuses connections. Since cluster version 9, like the next two.
+    /// It has no session, and the port of this registration refuses connections.
     Refusing(Position),
     /// It has no session, but this node cannot rule out that it runs.
     MayListen,

@@ -22,7 +22,6 @@ use super::{
 use raft::{AppliedEntry, CONTACT_TIMEOUT, NodeId};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use storage::cluster_version::Feature;
 use storage::command::{Cause, Name};
 use storage::outcome::{Event, RemovedBy};
 use storage::route_info::BrokerKey;
@@ -54,8 +53,6 @@ pub(super) struct Tracker {
     pub(super) closed_ports: ClosedPorts,
     /// When this node last stepped down, and since when no node had heard some brokers. Both are in-service times.
     handover: (Duration, Vec<(BrokerKey, Duration)>),
-    /// Whether all members understand a handover.
-    can_hand_over: bool,
     /// See [`Tracker::note_first_heartbeat`].
     first_heartbeats: BTreeMap<SessionId, Now>,
     pub(super) reporter: Reporter,
@@ -86,7 +83,6 @@ impl Tracker {
             freezes: Freezes::default(),
             closed_ports: ClosedPorts::default(),
             handover: Default::default(),
-            can_hand_over: false,
             first_heartbeats: BTreeMap::new(),
             reporter: Reporter::new(process),
             peers: Peers::default(),
@@ -137,7 +133,7 @@ impl Tracker {
         if let Some(former) = self.leader.take_if(|leader| Some(leader.term) != term)
             && former.unheard().is_some()
         {
-            let unheard = former.leases.iter().filter(|lease| self.can_hand_over && lease.is_unheard());
+            let unheard = former.leases.iter().filter(|lease| lease.is_unheard());
             let unheard = unheard.map(|lease| (lease.key.clone(), lease.idle_since())).collect();
             self.handover = (self.clock.now.in_service, unheard);
         }
@@ -451,7 +447,6 @@ impl Tracker {
         }
         self.sessions.disconnects.retain(|key, at| is_current(table, self.followed, key, *at));
         self.freezes.follow(table);
-        self.can_hand_over = table.cluster_version().has(Feature::ClosedPorts);
     }
 
     /// Runs the leader's timers and decisions. Returns the term and the changes to propose in it.

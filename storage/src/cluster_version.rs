@@ -35,11 +35,13 @@ impl ClusterVersion {
     /// Adds the setting `divertFromFrozenMasters`, and the removal of brokers whose ports refuse connections and of
     /// static mappings that a master no longer lists.
     pub const NINTH: Self = Self(9);
+    /// Lets a cluster outgrow the nodes of 0.2.0.
+    pub const TENTH: Self = Self(10);
     /// The highest version that this build supports.
-    pub const KNOWN: Self = Self::NINTH;
+    pub const KNOWN: Self = Self::TENTH;
     /// The lowest version at which this build serves. It reads the data of all earlier ones, and raises their version
     /// first. It refuses peers that know less, so that raise needs no member's consent.
-    pub const OLDEST_SERVED: Self = Self::EIGHTH;
+    pub const OLDEST_SERVED: Self = Self::NINTH;
 
     /// Returns whether a cluster of this version has the feature.
     #[must_use]
@@ -92,8 +94,6 @@ pub enum Feature {
     ClosedPorts,
     /// The static mappings that a master no longer lists are dropped.
     UnlistedMappings,
-    /// A switchover can take the role from the old master before it elects the next.
-    StepDowns,
 }
 
 impl Feature {
@@ -105,7 +105,7 @@ impl Feature {
             Self::StaleEntries | Self::Tenures | Self::ElectionOffsets | Self::RecreatedTopics => {
                 ClusterVersion::EIGHTH
             }
-            Self::ClosedPorts | Self::UnlistedMappings | Self::StepDowns => ClusterVersion::NINTH,
+            Self::ClosedPorts | Self::UnlistedMappings => ClusterVersion::NINTH,
         }
     }
 }

@@ -419,13 +419,6 @@ pub(crate) async fn assert_hashes_agree(nodes: &[Node]) {
     assert!(hashes.iter().all(|hash| *hash == hashes[0]), "{hashes:?}");
 }
 
-/// One step of a rolling upgrade: restarts the first node as the current build, and moves it to the end.
-pub(crate) async fn upgrade_next(nodes: &mut Vec<Node>) {
-    let node = nodes.remove(0).stop().await.with_known_version(ClusterVersion::KNOWN).start().await;
-    node.ready().await;
-    nodes.push(node);
-}
-
 /// Polls until a condition holds.
 pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let begun = Instant::now();

@@ -8,7 +8,6 @@ use raft_namesrv::test_kit::HistoryView;
 use raft_namesrv::test_kit::wire::RemotingCommand;
 use raft_namesrv::test_kit::wire::codes::request as code;
 use serde_json::{Value, json};
-use storage::ClusterVersion;
 
 fn member(cluster: &str, id: i64) -> Broker {
     Broker { cluster: cluster.into(), ..at(&format!("host-{id}:1"), id) }
@@ -129,27 +128,6 @@ async fn mapping_stays_through_partial_registrations() {
     for counter in 10..20 {
         connection.done(&listing("b k", counter).register()).await;
         assert!(is_static(&mut connection).await);
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn unlisted_mapping_stays_until_all_members_are_upgraded() {
-    let mut nodes = simulated::cluster_with(3, |config| config.known_version = ClusterVersion::EIGHTH).await;
-    Client::connect(nodes[2].address()).await.done(&with_mapping(&listing("b b_t0", 1))).await;
-    let mut connections = Vec::new();
-    for upgraded in 1..=3 {
-        nodes::upgrade_next(&mut nodes).await;
-        if upgraded == 3 {
-            nodes[2].settled().await;
-        }
-        let mut connection = Client::connect(nodes[2].address()).await;
-        connection.done(&with_mapping(&listing("b b_t0", 2 * upgraded))).await;
-        for _ in 0..4 {
-            connection.done(&listing("b b_t0", 2 * upgraded + 1).register()).await;
-        }
-        assert_eq!(is_static(&mut connection).await, upgraded < 3);
-        nodes::assert_hashes_agree(&nodes).await;
-        connections.push(connection);
     }
 }
 

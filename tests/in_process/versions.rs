@@ -16,7 +16,7 @@ use storage::{Change, ClusterVersion, Command, RouteInfo};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-const FORMER: ClusterVersion = ClusterVersion::EIGHTH;
+const FORMER: ClusterVersion = ClusterVersion::NINTH;
 const NEXT: ClusterVersion = ClusterVersion::KNOWN;
 /// The highest cluster version that has fixtures.
 const NEWEST_FIXTURE: u8 = 9;
@@ -44,7 +44,7 @@ async fn put(node: &Node, key: &str) {
 async fn assert_all_reject_next_version(nodes: &[Node]) {
     for node in nodes {
         let why = put_next_version(node, "new").await.unwrap_err();
-        assert!(why.contains("needs cluster version 9, and the cluster has version 8"), "{why}");
+        assert!(why.contains("needs cluster version 10, and the cluster has version 9"), "{why}");
     }
     same_revision(nodes).await;
     assert!(nodes.iter().all(|node| node.running.node.table().kv("upgrade", "new").is_none()));

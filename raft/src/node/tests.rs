@@ -238,7 +238,7 @@ async fn append_of_a_newer_cluster_version_is_rejected() {
     let Follower { node, log, rpc, .. } = follower_with_log().await;
     let later = [
         EntryPayload::Normal(Batch(Bytes::from_static(&[1, 0]))),
-        EntryPayload::Normal(Batch(Bytes::from_static(&[9, 0]))),
+        EntryPayload::Normal(Batch(Bytes::from_static(&[10, 0]))),
     ];
     let id = |index| raft_log_id(LogId { term: 5, index });
     let entries = (5..).zip(later).map(|(index, payload)| RaftEntry { log_id: id(index), payload });
@@ -250,8 +250,8 @@ async fn append_of_a_newer_cluster_version_is_rejected() {
     };
     let request = Request::Append(conversions::append(request).unwrap());
     let Reply::Unavailable(why) = rpc.handle(request).await else { panic!("the append was accepted") };
-    let expected = "entry 5-6 needs cluster version 9, and this build knows 8: run a build of raft-namesrv that knows \
-                    version 9, or a later one";
+    let expected = "entry 5-6 needs cluster version 10, and this build knows 9: run a build of raft-namesrv that knows \
+                    version 10, or a later one";
     assert_eq!(why, expected);
     assert!(node.status().alerts.contains(expected), "{}", node.status().alerts);
     assert_eq!(log.state().last.map(|id| id.index), Some(4));
@@ -277,7 +277,7 @@ async fn idle_leader_notices_that_its_write_path_is_stuck() {
 async fn committed_entry_of_a_newer_cluster_version_is_fatal() {
     let Follower { node, rpc, .. } = follower_with_log().await;
     let id = LogId { term: 5, index: 5 };
-    let payload = EntryPayload::Normal(Batch(Bytes::from_static(&[9, 0])));
+    let payload = EntryPayload::Normal(Batch(Bytes::from_static(&[10, 0])));
     let entry = RaftEntry { log_id: raft_log_id(id), payload };
     let append = AppendEntriesRequest {
         vote: raft_vote(LEADER),
@@ -288,7 +288,7 @@ async fn committed_entry_of_a_newer_cluster_version_is_fatal() {
     // Bypass the version check in the RPC handler.
     let _ = rpc.raft.append_entries(append).await;
     let why = timeout(Duration::from_secs(5), node.died()).await.unwrap();
-    assert!(why.contains("entry 5-5 needs cluster version 9, and this build knows 8: run a build"), "{why}");
+    assert!(why.contains("entry 5-5 needs cluster version 10, and this build knows 9: run a build"), "{why}");
 }
 
 #[test]

@@ -151,7 +151,7 @@ pub(crate) enum HandshakeError {
     /// The server accepted this node, but its build is too old to run beside it.
     #[error(
         "it knows cluster version {}, and this release runs only beside nodes that know version {}. Upgrade all nodes to \
-         0.1.4 first, or stop all nodes and start them with this release. No data is lost",
+         0.2.0 first, or stop all nodes and start them with this release. No data is lost",
         .0.known_version(),
         ClusterVersion::OLDEST_SERVED
     )]

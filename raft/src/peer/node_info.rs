@@ -7,12 +7,10 @@ use storage::{ClusterVersion, LogId, Vote};
 
 /// Capability: the node switches to TLS after the handshake.
 pub(crate) const ENCRYPTS: u64 = 2;
-/// The capabilities that every peer has: incarnations (1), typed refusals (4) and probes (8). Release 0.1.4 does without
-/// each unless it is announced.
-const ALWAYS: u64 = 1 | 4 | 8;
 /// State: the node has no leader. A vote alone does not show that, because it outlasts the leader's majority.
 const LEADERLESS: u64 = 16;
-/// Bits 8 to 15 of [`NodeInfo::capabilities`] hold the highest supported cluster version. The others are flags.
+/// Bits 8 to 15 of [`NodeInfo::capabilities`] hold the highest supported cluster version. The others are flags, of
+/// which 1, 4 and 8 are spent: nodes of 0.2.0 always set them.
 const KNOWN_VERSION_SHIFT: u32 = 8;
 
 /// A node's identity, capabilities and Raft state at the time of a handshake.
@@ -72,7 +70,7 @@ fn encrypts(local: &LocalNode) -> u64 {
 }
 
 fn capabilities(known: ClusterVersion) -> u64 {
-    u64::from(known.0) << KNOWN_VERSION_SHIFT | ALWAYS
+    u64::from(known.0) << KNOWN_VERSION_SHIFT
 }
 
 #[cfg(test)]
@@ -83,7 +81,7 @@ mod tests {
     #[test]
     fn capabilities_keep_their_bits() {
         let capabilities = capabilities(ClusterVersion::NINTH) | ENCRYPTS;
-        assert_eq!(capabilities, 0x090f);
+        assert_eq!(capabilities, 0x0902);
         assert_eq!(NodeInfo { capabilities, ..info(1) }.known_version(), ClusterVersion::NINTH);
     }
 }

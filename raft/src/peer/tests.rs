@@ -163,18 +163,18 @@ async fn version_alert_clears_when_the_peer_goes_down() {
     assert!(local.alerts.texts().is_empty());
 }
 
-/// A network in which node 2 is a build of cluster version 7, which accepts any caller.
+/// A network in which node 2 is a build of cluster version 8, which accepts any caller.
 struct OldPeer;
 
-fn of_version_7(id: u64) -> NodeInfo {
-    NodeInfo { capabilities: 0x0707, ..info(id) }
+fn of_version_8(id: u64) -> NodeInfo {
+    NodeInfo { capabilities: 0x080f, ..info(id) }
 }
 
 impl PeerNetwork for OldPeer {
     fn connect<'a>(&'a self, _address: &'a str) -> NetworkFuture<'a, BoxedStream> {
         let (near, mut far) = tokio::io::duplex(4096);
         tokio::spawn(async move {
-            handshake::accept(&mut far, server(SECRET), |_| (of_version_7(2), None)).await
+            handshake::accept(&mut far, server(SECRET), |_| (of_version_8(2), None)).await
         });
         Box::pin(async move { Ok(Box::new(near) as BoxedStream) })
     }
@@ -190,10 +190,10 @@ async fn build_below_the_oldest_served_version_is_refused_in_both_directions() {
     let connector = Connector::new(Arc::clone(&local), Arc::new(OldPeer));
     assert!(Dialer::new(connector.clone()).connect(2, ChannelKind::Control, None).await.is_err());
     let alert = local.alerts.texts().concat();
-    assert!(alert.contains("node 2 at b:9976 is refused: it knows cluster version 7"), "{alert}");
+    assert!(alert.contains("node 2 at b:9976 is refused: it knows cluster version 8"), "{alert}");
 
     let (mut near, far) = tokio::io::duplex(4096);
-    let caller = Client { target: 1, target_directory: None, info: of_version_7(2), ..client(SECRET) };
+    let caller = Client { target: 1, target_directory: None, info: of_version_8(2), ..client(SECRET) };
     let (called, taken) =
         tokio::join!(handshake::connect(&mut near, caller), shake_hands(&connector, Box::new(far), "b:1"));
     assert!(taken.is_none());

@@ -8,7 +8,7 @@ use storage::disk::SpaceLevel;
 use storage::{Change, ClusterVersion, Command};
 use tokio::time::Instant;
 
-const FORMER: ClusterVersion = ClusterVersion::EIGHTH;
+const FORMER: ClusterVersion = ClusterVersion::NINTH;
 const NEXT: ClusterVersion = ClusterVersion::KNOWN;
 
 /// Returns a command that requires cluster version [`NEXT`].
@@ -51,7 +51,7 @@ async fn all_refuse(cluster: &Cluster, running: &[NodeId]) {
         let Err(RequestError::Refused(Refusal::Other(why))) = refused else {
             panic!("{refused:?} at node {id}")
         };
-        assert!(why.contains("needs cluster version 9, and the cluster has version 8"), "{why}");
+        assert!(why.contains("needs cluster version 10, and the cluster has version 9"), "{why}");
         assert_eq!(cluster.node(leader).status().last, before);
         assert_eq!(cluster.node(*id).status().cluster_version, FORMER);
     }
@@ -72,17 +72,17 @@ async fn new_command_needs_support_from_all_voters_and_learners() {
     cluster.listens.insert(learner, address.clone());
     let join = MemberChange::AddLearner(Member { id: learner, address });
     cluster.node(1).change_members(join, in_secs(10)).await.unwrap();
-    leader_sees(&cluster, &[Some(8); 4]).await;
+    leader_sees(&cluster, &[Some(9); 4]).await;
     all_refuse(&cluster, &[1, 2, 3, 4]).await;
 
-    for (upgraded, seen) in [(1, [9, 8, 8, 8]), (2, [9, 9, 8, 8]), (3, [9, 9, 9, 8])] {
+    for (upgraded, seen) in [(1, [10, 9, 9, 9]), (2, [10, 10, 9, 9]), (3, [10, 10, 10, 9])] {
         start_as(&mut cluster, upgraded, NEXT).await;
         leader_sees(&cluster, &seen.map(Some)).await;
         all_refuse(&cluster, &[1, 2, 3, 4]).await;
     }
     // While the learner is down, it may still come back as the old build.
     cluster.kill(learner);
-    leader_sees(&cluster, &[Some(9), Some(9), Some(9), None]).await;
+    leader_sees(&cluster, &[Some(10), Some(10), Some(10), None]).await;
     all_refuse(&cluster, &[1, 2, 3]).await;
 
     start_as(&mut cluster, learner, NEXT).await;
@@ -118,8 +118,8 @@ async fn node_older_than_the_cluster_version_is_not_added() {
     let refused = cluster.node(1).change_members(join.clone(), in_secs(5)).await;
     let Err(RequestError::Refused(Refusal::Other(why))) = refused else { panic!("{refused:?}") };
     let expected = format!(
-        "node 2 at {address} knows cluster version 8, and the cluster has version 9: run a build of raft-namesrv that \
-         knows version 9, or a later one"
+        "node 2 at {address} knows cluster version 9, and the cluster has version 10: run a build of raft-namesrv that \
+         knows version 10, or a later one"
     );
     assert_eq!(why, expected);
     assert_eq!(cluster.node(1).status().members.len(), 1);
@@ -144,7 +144,7 @@ async fn refused_command_does_not_fail_the_rest_of_its_batch() {
         node.propose_in_term(term, put("another", "v"), in_secs(5)),
     );
     let Err(RequestError::Refused(Refusal::Other(why))) = refused else { panic!("{refused:?}") };
-    assert!(why.contains("needs cluster version 9"), "{why}");
+    assert!(why.contains("needs cluster version 10"), "{why}");
     assert!(one.is_ok() && another.is_ok(), "{one:?} {another:?}");
     assert!(node.table().kv("test", "new").is_none());
     // A proposal cannot raise the cluster version either.
@@ -185,7 +185,7 @@ async fn older_build_rejects_newer_entries_until_upgraded() {
         })
         .await;
         cluster.node(1).propose(put("before", "v"), in_secs(5)).await.unwrap();
-        leader_sees(&cluster, &[Some(9), Some(9), Some(8)]).await;
+        leader_sees(&cluster, &[Some(10), Some(10), Some(9)]).await;
         raise_version_without(&mut cluster, 3).await;
         if by_snapshot {
             put_until_purged(&cluster).await;
@@ -194,7 +194,8 @@ async fn older_build_rejects_newer_entries_until_upgraded() {
         eventually("the node reports why it is stuck", || {
             let alerts = cluster.node(3).status().alerts;
             alerts.contains("this node (3) has stopped following the leader")
-                && alerts.contains("and this build knows 8: run a build of raft-namesrv that knows version 9")
+                && alerts
+                    .contains("and this build knows 9: run a build of raft-namesrv that knows version 10")
         })
         .await;
         assert!(cluster.node(3).table().kv("test", "before").is_some());

@@ -82,9 +82,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
 
 async fn status(name: Option<&str>, target: &Target) -> Result<(), Failure> {
     let query = StatusQuery { broker: name.map(Into::into), all_topics: target.format() == Format::Json };
-    let mut view = http::table(target, &routes::CONTROLLER.request(&query)).await?;
-    // A node of 0.1.4 ignores the query.
-    view.groups.retain(|group| name.is_none_or(|name| group.broker == name));
+    let view = http::table(target, &routes::CONTROLLER.request(&query)).await?;
     if let Some(name) = name.filter(|_| view.enabled && view.groups.is_empty()) {
         return Err(Failure::not_found(format!("the controller has no group named {name}")));
     }
@@ -119,10 +117,7 @@ async fn status(name: Option<&str>, target: &Target) -> Result<(), Failure> {
         if let Some(problem) = &group.problem {
             output::line(&format!("{}: {}", group.broker, problem.text))?;
         }
-        for line in HiddenTopic::lines(
-            group.hidden_topics.iter(),
-            group.hidden_topic_count.max(group.hidden_topics.len()),
-        ) {
+        for line in HiddenTopic::lines(group.hidden_topics.iter(), group.hidden_topic_count) {
             output::line(&format!("{}: {line}", group.broker))?;
         }
         for uncopied in &group.uncopied_topics {

@@ -3,7 +3,6 @@
 //! goes on serving its log to the winner. Only an election ends that state, also if the switchover is aborted.
 
 use super::observed::{Observed, Presence, RETURNS_WITHIN, registered_epoch};
-use storage::cluster_version::Feature;
 use storage::command::MASTER_ID;
 use storage::controller::ControlledGroup;
 
@@ -19,8 +18,7 @@ pub(in crate::controller) fn old_master(group: &ControlledGroup) -> Option<i64> 
 
 /// Returns whether the master can be told to step down, and its next registration would show that it has.
 pub(in crate::controller) fn is_possible(seen: &Observed<'_>) -> bool {
-    seen.table.cluster_version().has(Feature::StepDowns)
-        && seen.table.settings().notifies_role_changes()
+    seen.table.settings().notifies_role_changes()
         && seen.group.master.and_then(|id| seen.registration(id)).is_some_and(|live| live.id == MASTER_ID)
 }
 

@@ -86,7 +86,7 @@ impl Inquiry {
                 stop copying if the master stepped down first"
             }
             Some(_) => {
-                "the master lacks allAckInSyncStateSet=true, and can be made to step down first only with cluster version 9, \
+                "the master lacks allAckInSyncStateSet=true, and can be made to step down first only with \
                 notifyBrokerRoleChanged=true and its registration at these nodes"
             }
         };

@@ -48,17 +48,12 @@ pub(crate) struct GroupStatus {
     pub(crate) replicas: Vec<ReplicaStatus>,
     /// Why the group has no master or no failover.
     pub(crate) problem: Option<Problem>,
-    #[serde(default)]
     pub(crate) maintenance: Vec<Maintenance>,
     /// Topics that the master lacks, or has fewer queues of, since an election in the last hour.
-    #[serde(default)]
     pub(crate) hidden_topics: Vec<HiddenTopic>,
     /// The number of hidden topics, listed or not.
-    // A node of 0.1.4 lists all instead.
-    #[serde(default)]
     pub(crate) hidden_topic_count: usize,
     /// The members of the SyncStateSet that have lacked topics of their master for two minutes.
-    #[serde(default)]
     pub(crate) uncopied_topics: Vec<Uncopied>,
 }
 

@@ -14,8 +14,6 @@ pub(crate) struct Uncopied {
     /// The first few, or all.
     pub(crate) topics: Vec<Name>,
     /// The number of these topics, listed or not.
-    // A node of 0.1.4 lists all instead.
-    #[serde(default)]
     pub(crate) count: usize,
 }
 
@@ -27,7 +25,7 @@ impl Uncopied {
 
 impl fmt::Display for Uncopied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self { id, topics, .. }, count) = (self, self.count.max(self.topics.len()));
+        let &Self { id, ref topics, count } = self;
         write!(
             f,
             "replica {id} is in sync, but has lacked {} of its master for two minutes ({}), so a failover to it would hide \

@@ -31,12 +31,8 @@ struct Probed {
 
 impl Probed {
     fn by(nodes: &[NodeId]) -> Self {
-        Self::at_version(ClusterVersion::EIGHTH, nodes)
-    }
-
-    fn at_version(version: ClusterVersion, nodes: &[NodeId]) -> Self {
         let mut world = registered(secs(120), &NODES);
-        world.commit(&[Change::RaiseClusterVersion(version)]);
+        world.commit(&[Change::RaiseClusterVersion(ClusterVersion::KNOWN)]);
         world.hang(0);
         let target = |node: &NodeId| {
             let session = world.sessions[&(0, *node)];

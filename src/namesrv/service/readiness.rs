@@ -328,7 +328,7 @@ impl fmt::Display for NotReady {
                 )?;
                 f.write_str(match leader {
                     Some(_) => "Upgrade, start or remove the member that holds the version back; `raft-namesrv status` shows it",
-                    None => "Upgrade all nodes to 0.1.4 first, or stop all nodes and start them with this release. No data is lost",
+                    None => "Upgrade all nodes to 0.2.0 first, or stop all nodes and start them with this release. No data is lost",
                 })
             }
             Self::TooStale => f.write_str("out of date for longer than stalenessMaxMillis"),

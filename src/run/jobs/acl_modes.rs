@@ -86,7 +86,6 @@ async fn compare(running: &RunningNode, others: &mut Others, data: &Path) {
 fn asked_for_by(member: &StatusView) -> Inherited {
     match (member.acl_mode, member.acl_mode_inherited, member.acl_open_reads) {
         (Some(AclMode::Enforce), false, Some(false)) => Inherited::Everything,
-        // 0.1.4 does not tell whether its reads are open, and a guess must not lock clients out.
         (Some(AclMode::Enforce), false, _) => Inherited::Changes,
         _ => Inherited::Nothing,
     }

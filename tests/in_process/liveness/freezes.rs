@@ -2,13 +2,11 @@
 
 use super::{registered, removals, until};
 use crate::client::{Broker, Client, bytes_of, request};
-use crate::nodes::{Node, assert_hashes_agree, cluster_with, upgrade_next};
-use raft_namesrv::test_kit;
+use crate::nodes::{Node, assert_hashes_agree, cluster_with};
 use raft_namesrv::test_kit::wire::RemotingCommand;
 use raft_namesrv::test_kit::wire::codes::request::{GET_ROUTEINFO_BY_TOPIC, UPDATE_NAMESRV_CONFIG};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use storage::ClusterVersion;
 use storage::command::Cause;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -154,32 +152,12 @@ async fn of_the_brokers_on_a_connection_only_the_frozen_one_is_suspended_until_i
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn diversions_start_once_all_members_are_upgraded_and_end_without_a_witness() {
-    let mut nodes = cluster_with(3, |config| {
-        config.known_version = ClusterVersion::EIGHTH;
-        config.probe_timeout = Duration::from_secs(2);
-    })
-    .await;
+async fn diversions_start_with_their_setting_and_end_without_a_witness() {
+    let mut nodes = cluster_with(3, |config| config.probe_timeout = Duration::from_secs(2)).await;
     let (frozen, other) =
         (Listening::on("127.0.0.1", "frozen").await, Listening::on("127.0.0.1", "other").await);
-    let mut connections = Vec::new();
-    for upgraded in 0..=3 {
-        // Connected to one node, so that its count tells when all that know the broker find it frozen.
-        let mut connection = registered(&nodes[0], &other.broker).await;
-        frozen.register_and_become(&mut connection, State::Frozen).await;
-        connections.push(connection);
-        if upgraded < 3 {
-            until("the node finds it frozen", async || test_kit::brokers_answering(&nodes[0].running) == 1)
-                .await;
-            until("it is suspended", async || nodes[0].running.node.table().has_suspensions()).await;
-            assert_hashes_agree(&nodes).await;
-            for node in &nodes[3 - upgraded..] {
-                let refusal = Client::connect(node.address()).await.ask(&divert()).await;
-                assert!(refusal.remark.unwrap().contains("needs cluster version 9"));
-            }
-            upgrade_next(&mut nodes).await;
-        }
-    }
+    let mut connection = registered(&nodes[0], &other.broker).await;
+    frozen.register_and_become(&mut connection, State::Frozen).await;
     until("it is suspended", async || nodes[0].running.node.table().has_suspensions()).await;
     until_writable(&nodes[..1], &["frozen", "other"]).await;
     Client::connect(nodes[0].address()).await.done(&divert()).await;
@@ -251,22 +229,13 @@ async fn with_closed_port(node: &Node, name: &str, host: &str) -> (Broker, Clien
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs more loopback addresses")]
 async fn broker_that_died_while_the_node_was_down_leaves_and_no_other() {
-    let node = Node::alone_with(|config| config.known_version = ClusterVersion::EIGHTH).await;
-    // It registers before the upgrade, and then only repeats itself.
-    let (early, _before, _port) = with_closed_port(&node, "early", "127.0.0.1").await;
-    let node = node.stop().await.with_known_version(ClusterVersion::KNOWN).start().await;
-    node.ready().await;
-    until("it is upgraded", async || node.running.node.table().cluster_version() == ClusterVersion::KNOWN)
-        .await;
-    let _after = registered(&node, &early).await;
+    let node = Node::alone().await;
     let (dead, _session, _port) = with_closed_port(&node, "dead", "127.0.0.1").await;
     let (third, _session, _port) = with_closed_port(&node, "third", "127.0.0.2").await;
     let running = Listening::on("127.0.0.1", "running").await;
     let _session = registered(&node, &running.broker).await;
 
     let node = node.stop().await.start().await;
-    for broker in [&early, &dead] {
-        until("it is removed", async || removals(&node, broker).contains(&Cause::Refused)).await;
-    }
+    until("it is removed", async || removals(&node, &dead).contains(&Cause::Refused)).await;
     assert_eq!([removals(&node, &third), removals(&node, &running.broker)], [[], []]);
 }

@@ -122,7 +122,6 @@ fn assert_compare_works(former: &str, node: &Node, dir: &Path) {
     });
 }
 
-/// The commands of 0.1.4 refuse a reply that is not.
 #[test]
 fn settings_are_sorted_in_every_reply() {
     let dir = tempfile::tempdir().unwrap();

@@ -147,12 +147,6 @@ fn follow_the_runbook(former: Option<&str>) {
                 killed.start_with(former.filter(|_| leading > at).map_or_else(program, command_for)),
             );
             all_ready(&nodes);
-            if raises_version {
-                // An old leader would ignore the key, and report success.
-                let (_, text) =
-                    failure_of(&["settings", "set", "divertFromFrozenMasters", "true", "-n", &nodes[0].at()]);
-                assert!(text.contains("needs cluster version 9"), "{text}");
-            }
             // Both builds must compute the same hash, which can only be compared between writes.
             writer.assert_nothing_is_lost(&nodes);
             until_states_are_equal(&nodes);

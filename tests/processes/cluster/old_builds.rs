@@ -1,4 +1,4 @@
-//! The ways from release 0.1.0, whose cluster version this build no longer serves: `docs/runbooks/upgrade.md`.
+//! The ways from release 0.1.4, whose cluster version this build no longer serves: `docs/runbooks/upgrade.md`.
 
 use crate::cluster::partitions::until_states_are_equal;
 use crate::operator::{address_list, until_exits};
@@ -13,13 +13,13 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 
-const NEEDS_BUILDS: &str = "set FIRST_BIN and BRIDGE_BIN, or run scripts/upgrade-test.sh";
+const NEEDS_BUILDS: &str = "set OLD_BIN and BRIDGE_BIN, or run scripts/upgrade-test.sh";
 
-fn first_release() -> Command {
-    command_for(&std::env::var("FIRST_BIN").expect(NEEDS_BUILDS))
+fn old_release() -> Command {
+    command_for(&std::env::var("OLD_BIN").expect(NEEDS_BUILDS))
 }
 
-/// Release 0.1.4, which runs beside both 0.1.0 and this build.
+/// Release 0.2.0, which runs beside both 0.1.4 and this build.
 fn bridge_release() -> Command {
     command_for(&std::env::var("BRIDGE_BIN").expect(NEEDS_BUILDS))
 }
@@ -28,7 +28,7 @@ fn put(node: &Node, key: &str) {
     until_exits(0, &format!("kv put n {key} v -n {}", node.at()));
 }
 
-/// Starts three nodes of 0.1.0 with brokers and KV entries. Each has another snapshot, and so replays
+/// Starts three nodes of 0.1.4 with brokers and KV entries. Each has another snapshot, and so replays
 /// another stretch of the log.
 fn old_cluster(dir: &Path) -> (Vec<Node>, Play) {
     let files = Files(dir);
@@ -38,7 +38,7 @@ fn old_cluster(dir: &Path) -> (Vec<Node>, Play) {
     let empty = cluster_with(dir, &["-c", &settings(100)]).into_iter().map(|node| node.kill().wiped());
     let empty: Vec<_> =
         empty.zip([100, 130, 100_000]).map(|(node, entries)| node.with("-c", &settings(entries))).collect();
-    let nodes: Vec<_> = empty.iter().map(|node| node.start_with(first_release())).collect();
+    let nodes: Vec<_> = empty.iter().map(|node| node.start_with(old_release())).collect();
     all_ready(&nodes);
     let brokers = Play::start(&address_list(&nodes), &["--brokers", "2", "--topics", "3", "--period", "1"]);
     until_broker_count(&nodes, 2);
@@ -48,7 +48,7 @@ fn old_cluster(dir: &Path) -> (Vec<Node>, Play) {
     until("the snapshots differ", || {
         nodes.iter().map(|node| status(node)["snapshotIndex"].as_u64()).collect::<BTreeSet<_>>().len() == 3
     });
-    assert!(nodes.iter().all(|node| status(node)["clusterVersion"] == 7));
+    assert!(nodes.iter().all(|node| status(node)["clusterVersion"] == 8));
     (nodes, brokers)
 }
 
@@ -103,19 +103,19 @@ fn one_upgraded_node_is_refused_and_can_go_back() {
     let dir = tempfile::tempdir().unwrap();
     let (mut nodes, _brokers) = old_cluster(dir.path());
     let upgraded = nodes.remove(0).stop().start_unready();
-    until_unready(&upgraded, "Upgrade all nodes to 0.1.4 first, or stop all nodes");
-    upgraded.logged_until("is refused: it knows cluster version 7");
+    until_unready(&upgraded, "Upgrade all nodes to 0.2.0 first, or stop all nodes");
+    upgraded.logged_until("is refused: it knows cluster version 8");
     nodes[leader(&nodes)].logged_until("Run a newer release of raft-namesrv on node");
     // A node with tables of a served version would serve them by now.
     upgraded.logged_until("quorum");
     put(&nodes[0], "meanwhile");
     until_unready(&upgraded, "No data is lost");
 
-    nodes.push(upgraded.stop().start_with(first_release()));
+    nodes.push(upgraded.stop().start_with(old_release()));
     all_ready(&nodes);
     until_states_are_equal(&nodes);
     assert_eq!(data(&nodes[2]).0["n"]["meanwhile"], "v");
-    assert!(nodes.iter().all(|node| status(node)["clusterVersion"] == 7));
+    assert!(nodes.iter().all(|node| status(node)["clusterVersion"] == 8));
 }
 
 #[test]
@@ -136,5 +136,5 @@ fn node_waits_while_an_old_member_holds_the_version_back() {
     nodes.push(first);
     all_ready(&nodes);
     until_states_are_equal(&nodes);
-    assert_eq!((status(&nodes[1])["clusterVersion"].as_u64(), data(&nodes[1])), (Some(8), before));
+    assert_eq!((status(&nodes[1])["clusterVersion"].as_u64(), data(&nodes[1])), (Some(9), before));
 }

@@ -54,7 +54,7 @@ fn tables_of_an_old_version_are_never_served() {
         (Some(2), 5, "catching-up"),
     ] {
         let mut state = voter(Phase::Recovering, leader);
-        (state.old_version, state.leaderless_for) = (Some(ClusterVersion::SEVENTH), seconds(3_600));
+        (state.old_version, state.leaderless_for) = (Some(ClusterVersion::EIGHTH), seconds(3_600));
         state.lag.entries = behind;
         assert_eq!((code(&state, &pod), ready(&state)), (expected, Ready::No));
     }

@@ -71,7 +71,7 @@ pub struct RecordView {
     #[cfg_attr(test, schemars(extend("x-extensible-enum" = [
         "userChanged", "settingsChanged", "brokerDrained", "brokerUndrained", "brokerSuspended",
         "brokerResumed", "viewChanged", "permissionChanged", "mappingsDropped", "leaderElected",
-        "membersChanged", "memberChangeAsked", "nodeDrained", "nodeUndrained", "clusterRestored",
+        "membersChanged", "memberChangeAsked", "nodeDrained", "nodeUndrained", "clusterRestored", "versionRaised",
         "evictionGuardChanged", "brokerRemoved", "brokerNameGone", "topicGone", "brokerRegistered",
         "topicsChanged", "conflict", "replicaAdded", "replicaRestarted", "replicaCaughtUp",
         "switchoverStarted", "masterFenced", "switchoverAborted", "replicaMoved", "replicasRemoved",

@@ -26,9 +26,11 @@ pub struct StatusView {
     /// The cluster version that this node has applied, which determines what it may write. See
     /// `knownVersion`.
     pub cluster_version: u8,
-    /// The newest cluster version that this build supports. The leader upgrades the cluster once all members
-    /// support a newer version.
+    /// The newest cluster version that this build supports, as far as `clusterVersionMax` allows. The leader upgrades the
+    /// cluster once all members support a newer version.
     pub known_version: u8,
+    /// The node's `clusterVersionMax`, if it is below what this build supports.
+    pub cluster_version_max: Option<u8>,
     /// This node's id.
     pub node_id: u64,
     /// The cluster's ID in hex; null until the node has joined one.

@@ -42,6 +42,8 @@ pub struct NodeConfig {
     pub state_bytes_max: usize,
     /// The newest cluster version that the node supports. Only tests override it.
     pub known_version: ClusterVersion,
+    /// The cluster version rises no higher while this node is a member.
+    pub version_max: Option<ClusterVersion>,
     /// Size of the in-memory cache of recent log entries.
     pub recent_log_bytes: usize,
     /// The first commands of a new cluster: the replicated settings from the settings file.
@@ -93,6 +95,7 @@ impl NodeConfig {
             batch_commands_max: raft::Options::BATCH_COMMANDS_MAX,
             state_bytes_max: raft::Options::STATE_BYTES_MAX,
             known_version: ClusterVersion::KNOWN,
+            version_max: None,
             recent_log_bytes: LogOptions::default().cache_bytes,
             bootstrap: Vec::new(),
             java_kv_file: None,

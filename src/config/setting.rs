@@ -14,6 +14,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
+use storage::ClusterVersion;
 use storage::user::Secret;
 
 /// A node setting: one row of [`super::settings`].
@@ -210,6 +211,8 @@ pub(super) enum Slot<'a> {
     Millis(&'a mut Duration),
     /// Zero means `None`.
     OptionalMillis(&'a mut Option<Duration>),
+    /// Empty means `None`.
+    Version(&'a mut Option<ClusterVersion>),
     Text(&'a mut String),
     List(&'a mut Vec<String>),
     Path(&'a mut PathBuf),
@@ -297,6 +300,12 @@ impl Slot<'_> {
                 let time = Duration::from_millis(parse(text)?);
                 *value = (!time.is_zero()).then_some(time);
             }
+            Self::Version(value) if text.is_empty() => *value = None,
+            Self::Version(value) => {
+                let version = Some(ClusterVersion(parse(text)?));
+                *value =
+                    Some(version.filter(|version| *version >= ClusterVersion::OLDEST_SERVED).ok_or(None)?);
+            }
             Self::Text(value) | Self::File(value) => text.clone_into(value),
             Self::List(value) => *value = text::list(text::undecorated(text)),
             Self::Path(value) => *value = PathBuf::from(text),
@@ -337,6 +346,7 @@ impl Slot<'_> {
             Self::Seconds(value) => value.as_secs().to_string(),
             Self::Millis(value) => value.as_millis().to_string(),
             Self::OptionalMillis(value) => value.unwrap_or_default().as_millis().to_string(),
+            Self::Version(value) => value.map(|version| version.to_string()).unwrap_or_default(),
             Self::Text(value) | Self::File(value) | Self::Advertised(value) => value.clone(),
             Self::List(items) => items.join(","),
             Self::Path(value) => value.display().to_string(),

@@ -421,6 +421,13 @@ const GENERAL: &[Setting] = &[
         "commands",
         "maximum number of commands per log entry",
     ),
+    Setting::text(
+        Group::Peers,
+        "clusterVersionMax",
+        |c| Slot::Version(&mut c.node.version_max),
+        "a cluster version from 9 on",
+        "keeps the cluster from rising above this version, so that the former release can come back; empty: no limit",
+    ),
     Setting::number(
         Group::Peers,
         "heartbeatIntervalMillis",

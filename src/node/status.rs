@@ -7,7 +7,7 @@ use crate::liveness::GuardStatus;
 use crate::namesrv::service::{NotReady, Ready};
 use raft::util::on_thread;
 use raft::{Alert, AlertKey, ClusterKey, MemberStatus, Phase, Status};
-use storage::RouteInfo;
+use storage::{ClusterVersion, RouteInfo};
 
 impl MemberView {
     /// Builds the view of a member.
@@ -109,6 +109,10 @@ impl StatusView {
             commit: env!("SOURCE_COMMIT").to_owned(),
             cluster_version: status.cluster_version.0,
             known_version: status.known_version.0,
+            cluster_version_max: status
+                .version_max
+                .filter(|max| *max < ClusterVersion::KNOWN)
+                .map(|max| max.0),
             node_id: status.node_id,
             cluster_id: status.cluster_id.map(|id| format!("{id:032x}")),
             directory_id: format!("{:032x}", status.directory_id),

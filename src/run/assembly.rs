@@ -187,6 +187,7 @@ fn raft_options(config: &NodeConfig, credentials: &Credentials, peer_address: So
         batch_commands_max: config.batch_commands_max,
         state_bytes_max: config.state_bytes_max,
         known_version: config.known_version,
+        upgrade: raft::Upgrade { version_max: config.version_max },
     }
 }
 

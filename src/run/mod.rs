@@ -181,6 +181,12 @@ async fn start(host: Host, mut config: NodeConfig, mut listeners: Listeners) -> 
     let machine = Machine { credentials, http_address, disk_free_bytes, spare_files, consensus: &consensus };
     let assembled = assemble(&config, parts, machine).await?;
     let running = &assembled.running;
+    let version = running.node.table().cluster_version();
+    if let Some(max) = config.version_max.filter(|max| *max < version) {
+        tracing::warn!(
+            "clusterVersionMax={max} has no effect, because the cluster has version {version}; delete it"
+        );
+    }
     let mut tasks = BackgroundTasks::new(&running.node);
     tasks.spawn("host limits", host_limits::watch(running.clone(), config.data.clone()));
     let (node, data, bootstrap) = (running.clone(), config.data.clone(), config.bootstrap.clone());

@@ -46,6 +46,8 @@ pub enum ClusterEvent {
         /// What should happen to it.
         action: MemberAction,
     },
+    /// The cluster has reached this version.
+    VersionRaised(ClusterVersion),
 }
 
 /// A change of one member.
@@ -111,6 +113,7 @@ impl ClusterEvent {
             | Self::Restored { .. } => ClusterVersion::SIXTH,
             Self::Suspension(_) => ClusterVersion::EIGHTH,
             Self::MappingsDropped(_) | Self::MemberChangeAsked { .. } => ClusterVersion::NINTH,
+            Self::VersionRaised(_) => ClusterVersion::TENTH,
         }
     }
 
@@ -122,6 +125,7 @@ impl ClusterEvent {
             | Self::MembersChanged { .. }
             | Self::NodeDrained { .. }
             | Self::MemberChangeAsked { .. }
+            | Self::VersionRaised(_)
             | Self::Restored { .. } => None,
             Self::Suspension(Suspension { broker, address, .. })
             | Self::MappingsDropped(UnlistedMappings { broker, address, .. }) => Some((broker, address)),
@@ -134,6 +138,7 @@ impl ClusterEvent {
             | Self::MembersChanged { .. }
             | Self::NodeDrained { .. }
             | Self::MemberChangeAsked { .. }
+            | Self::VersionRaised(_)
             | Self::Restored { .. } => {}
             Self::Suspension(Suspension { broker, address, .. }) => {
                 [broker, address].into_iter().for_each(visit);

@@ -35,7 +35,7 @@ impl ClusterVersion {
     /// Adds the setting `divertFromFrozenMasters`, and the removal of brokers whose ports refuse connections and of
     /// static mappings that a master no longer lists.
     pub const NINTH: Self = Self(9);
-    /// Lets a cluster outgrow the nodes of 0.2.0.
+    /// Adds each rise of the version to the history.
     pub const TENTH: Self = Self(10);
     /// The highest version that this build supports.
     pub const KNOWN: Self = Self::TENTH;

@@ -15,7 +15,7 @@ pub use directory::Directory;
 pub use member::{Member, MemberChange, NodeId, check_address, check_peer_address};
 pub use messages::{CONCURRENT_CHANNEL, MessageError, PeerMessages};
 pub use metrics::Metrics;
-pub use options::{OpenError, Options, PeerCredentials, PeerTls, SnapshotPolicy, Timing};
+pub use options::{OpenError, Options, PeerCredentials, PeerTls, SnapshotPolicy, Timing, Upgrade};
 pub use proposal::{AppliedEntry, Proposed, ReadError};
 pub use refusal::{Refusal, RequestError};
 pub use status::{Lag, LeaderState, MemberStatus, Phase, Status, Superseded};

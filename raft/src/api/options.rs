@@ -32,9 +32,17 @@ pub struct Options {
     pub batch_commands_max: usize,
     /// The size limit of the tables, as measured by [`storage::RouteInfo::state_bytes`].
     pub state_bytes_max: usize,
-    /// The highest cluster version that the node supports and advertises. [`ClusterVersion::KNOWN`] except in
-    /// tests.
+    /// The highest cluster version that the node supports. [`ClusterVersion::KNOWN`] except in tests.
     pub known_version: ClusterVersion,
+    /// The node's conditions for raising the cluster version.
+    pub upgrade: Upgrade,
+}
+
+/// A node's conditions for raising the cluster version.
+#[derive(Debug, Clone, Default)]
+pub struct Upgrade {
+    /// The cluster rises no higher while this node is a member. The node still runs in a cluster that is higher already.
+    pub version_max: Option<ClusterVersion>,
 }
 
 impl Options {
@@ -42,6 +50,11 @@ impl Options {
     pub const BATCH_COMMANDS_MAX: usize = 512;
     /// The default for `state_bytes_max`.
     pub const STATE_BYTES_MAX: usize = 2 << 30;
+
+    /// The highest version to which this node lets the cluster rise.
+    pub(crate) fn offered_version(&self) -> ClusterVersion {
+        self.upgrade.version_max.map_or(self.known_version, |max| max.min(self.known_version))
+    }
 
     /// Whether an empty node would bootstrap a cluster without asking any other.
     pub(crate) fn lists_only_this_node(&self) -> bool {

@@ -67,8 +67,10 @@ pub struct Status {
     pub applied: Option<LogId>,
     /// The cluster version as of the last applied entry.
     pub cluster_version: ClusterVersion,
-    /// The highest cluster version that this node supports.
+    /// The highest cluster version that this node supports, as far as `version_max` lets the cluster rise.
     pub known_version: ClusterVersion,
+    /// See [`crate::Upgrade::version_max`].
+    pub version_max: Option<ClusterVersion>,
     /// How far this node is behind the leader.
     pub lag: Lag,
     /// Last purged entry.

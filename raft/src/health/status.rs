@@ -11,6 +11,7 @@ use crate::monitor::state::NodeState;
 use crate::peer::peers::Peers;
 use std::sync::Arc;
 use std::time::Duration;
+use storage::ClusterVersion;
 use storage::LogId;
 use storage::snapshots::Snapshots;
 
@@ -54,7 +55,8 @@ impl StatusReporter {
             committed: committed(&self.raft),
             applied: self.applied.applied(),
             cluster_version: self.applied.table().cluster_version(),
-            known_version: self.local.options.known_version,
+            known_version: self.own_version(),
+            version_max: self.local.options.upgrade.version_max,
             lag,
             purged: log.purged,
             snapshot: snapshot.as_ref().map(|meta| meta.last),
@@ -135,14 +137,26 @@ impl StatusReporter {
                 voter: members.is_voter(*id),
                 reachable: *id == self.local.id() || self.peers.is_reachable(*id),
                 known_version: match *id == self.local.id() {
-                    true => Some(self.local.options.known_version),
-                    false => self.peers.known_version(*id),
+                    true => Some(self.own_version()),
+                    false => self
+                        .peers
+                        .current_info(*id)
+                        .map(|info| self.shown_version(info.offered_version(), info.known_version())),
                 },
                 matched: matched_of(*id),
             })
             .collect();
         statuses.sort_by_key(|status| (!status.voter, status.member.id));
         statuses
+    }
+
+    /// What a node offers, or the cluster's version if that is higher and the node supports it.
+    fn shown_version(&self, offered: ClusterVersion, known: ClusterVersion) -> ClusterVersion {
+        self.applied.table().cluster_version().min(known).max(offered)
+    }
+
+    fn own_version(&self) -> ClusterVersion {
+        self.shown_version(self.local.options.offered_version(), self.local.options.known_version)
     }
 }
 

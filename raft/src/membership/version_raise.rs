@@ -27,14 +27,14 @@ pub(crate) struct VersionRaise {
 }
 
 impl VersionRaise {
-    /// Runs until the cluster reaches the newest version this node supports, or the node stops.
+    /// Runs until the cluster reaches the newest version this node offers, or the node stops.
     pub(crate) async fn run(self) {
         let stop = self.local.lifecycle.stop.clone();
         stop.run_until_cancelled(self.follow()).await;
     }
 
     async fn follow(&self) {
-        while self.applied.table().cluster_version() < self.local.options.known_version {
+        while self.applied.table().cluster_version() < self.local.options.offered_version() {
             sleep(POLL_INTERVAL).await;
             if self.due().is_some() {
                 // Keep older nodes from joining until the entry is applied. After that, they are refused.
@@ -46,7 +46,7 @@ impl VersionRaise {
         }
     }
 
-    /// Returns this leader's term and the newest version that all members support, if it exceeds the
+    /// Returns this leader's term and the newest version that all members offer, if it exceeds the
     /// cluster's.
     fn due(&self) -> Option<(u64, ClusterVersion)> {
         let term = self.monitor.term_to_propose_in()?;
@@ -54,11 +54,11 @@ impl VersionRaise {
             return None;
         }
         let me = self.local.id();
-        let is_ignored = |id| Bug::RaiseWithoutAbsent.is_on() && self.peers.known_version(id).is_none();
+        let is_ignored = |id| Bug::RaiseWithoutAbsent.is_on() && self.peers.current_info(id).is_none();
         let known = self.local.members.load().ids().into_iter().map(|id| match id == me || is_ignored(id) {
-            true => Some(self.local.options.known_version),
+            true => Some(self.local.options.offered_version()),
             // An unreachable member may come back running an older version.
-            false => self.peers.known_version(id),
+            false => self.peers.current_info(id).map(|info| info.offered_version()),
         });
         self.applied.table().cluster_version().raised(known).map(|to| (term, to))
     }

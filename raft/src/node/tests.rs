@@ -97,6 +97,7 @@ async fn node_that_lists(member: NodeId) -> Follower {
         batch_commands_max: Options::BATCH_COMMANDS_MAX,
         state_bytes_max: Options::STATE_BYTES_MAX,
         known_version: ClusterVersion::OLDEST_SERVED,
+        upgrade: Default::default(),
     };
     let parts = Parts {
         log: Arc::clone(&log) as Arc<dyn Log>,

@@ -9,9 +9,6 @@ use storage::{ClusterVersion, LogId, Vote};
 pub(crate) const ENCRYPTS: u64 = 2;
 /// State: the node has no leader. A vote alone does not show that, because it outlasts the leader's majority.
 const LEADERLESS: u64 = 16;
-/// Bits 8 to 15 of [`NodeInfo::capabilities`] hold the highest supported cluster version. The others are flags, of
-/// which 1, 4 and 8 are spent: nodes of 0.2.0 always set them.
-const KNOWN_VERSION_SHIFT: u32 = 8;
 
 /// A node's identity, capabilities and Raft state at the time of a handshake.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,7 +17,8 @@ pub(crate) struct NodeInfo {
     pub(crate) cluster_id: Option<u128>,
     pub(crate) node_id: u64,
     pub(crate) directory_id: u128,
-    /// The capability flags, and the [`NodeInfo::known_version`].
+    /// From the lowest byte up: the flags, the [`NodeInfo::offered_version`] and the [`NodeInfo::known_version`]. The flags
+    /// 1, 4 and 8 are spent: nodes of 0.2.0 always set them.
     pub(crate) capabilities: u64,
     pub(crate) vote: Option<Vote>,
     /// The last entry in the node's log.
@@ -40,7 +38,9 @@ impl NodeInfo {
             cluster_id: local.directory.cluster_id(),
             node_id: local.id(),
             directory_id: local.directory_id,
-            capabilities: capabilities(local.options.known_version) | encrypts(local) | leaderless,
+            capabilities: capabilities(local.options.offered_version(), local.options.known_version)
+                | encrypts(local)
+                | leaderless,
             vote: log.vote,
             last: log.last,
             members_at: local.members.load().committed.at,
@@ -48,10 +48,16 @@ impl NodeInfo {
         }
     }
 
-    /// The highest cluster version that the node supports.
+    /// The highest version to which the node lets the cluster rise.
+    pub(crate) fn offered_version(&self) -> ClusterVersion {
+        let [_, offered, ..] = self.capabilities.to_le_bytes();
+        ClusterVersion(offered)
+    }
+
+    /// The highest cluster version that the node supports. A node of 0.2.0 sends only what it offers.
     pub(crate) fn known_version(&self) -> ClusterVersion {
-        let [_, version, ..] = self.capabilities.to_le_bytes();
-        ClusterVersion(version)
+        let [_, offered, known, ..] = self.capabilities.to_le_bytes();
+        ClusterVersion(offered.max(known))
     }
 
     /// The leader that the node follows or is, if that has a majority.
@@ -69,8 +75,8 @@ fn encrypts(local: &LocalNode) -> u64 {
     local.options.credentials.load().tls_after_proof().map_or(0, |_| ENCRYPTS)
 }
 
-fn capabilities(known: ClusterVersion) -> u64 {
-    u64::from(known.0) << KNOWN_VERSION_SHIFT
+fn capabilities(offered: ClusterVersion, known: ClusterVersion) -> u64 {
+    u32::from_le_bytes([0, offered.0, known.0, 0]).into()
 }
 
 #[cfg(test)]
@@ -80,8 +86,12 @@ mod tests {
 
     #[test]
     fn capabilities_keep_their_bits() {
-        let capabilities = capabilities(ClusterVersion::NINTH) | ENCRYPTS;
-        assert_eq!(capabilities, 0x0902);
-        assert_eq!(NodeInfo { capabilities, ..info(1) }.known_version(), ClusterVersion::NINTH);
+        let capabilities = capabilities(ClusterVersion::NINTH, ClusterVersion::TENTH) | ENCRYPTS;
+        assert_eq!(capabilities, 0x0a_0902);
+        let versions = |capabilities| {
+            let info = NodeInfo { capabilities, ..info(1) };
+            (info.offered_version().0, info.known_version().0)
+        };
+        assert_eq!([versions(capabilities), versions(0x090f)], [(9, 10), (9, 9)]);
     }
 }

@@ -14,7 +14,6 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::ClusterVersion;
 
 /// Keeps the handshakes of all members within the peer port's limit on unauthenticated connections.
 const OPENED_AT_ONCE: usize = 3;
@@ -75,11 +74,10 @@ impl Peer {
         self.channels.values().find_map(PeerChannel::info)
     }
 
-    /// The highest cluster version that the peer supports. Only the control channel is in constant use; an
+    /// The handshake info of the process that responds to heartbeats. Only the control channel is in constant use; an
     /// idle channel may still be connected to a dead process.
-    fn known_version(&self) -> Option<ClusterVersion> {
-        let control = self.channels.get(&key(ChannelKind::Control))?;
-        control.info().map(|info| info.known_version())
+    fn current_info(&self) -> Option<NodeInfo> {
+        self.channels.get(&key(ChannelKind::Control))?.info()
     }
 
     /// The ID of the process that responds to heartbeats, if it reports one.
@@ -188,10 +186,9 @@ impl Peers {
             .is_majority(|id| id == local.id() || peers.get(&id).is_some_and(|peer| peer.latency.is_near()))
     }
 
-    /// The highest cluster version that a peer supports, if it responds to heartbeats.
-    pub(crate) fn known_version(&self, id: NodeId) -> Option<ClusterVersion> {
-        let peers = self.peers.lock();
-        peers.get(&id).and_then(|peer| peer.known_version())
+    /// The handshake info of a peer, if it responds to heartbeats.
+    pub(crate) fn current_info(&self, id: NodeId) -> Option<NodeInfo> {
+        self.peers.lock().get(&id).and_then(|peer| peer.current_info())
     }
 
     /// The last round trip to a peer, or zero.

@@ -50,6 +50,7 @@ fn node(id: u64) -> Arc<LocalNode> {
         batch_commands_max: Options::BATCH_COMMANDS_MAX,
         state_bytes_max: Options::STATE_BYTES_MAX,
         known_version: storage::ClusterVersion::KNOWN,
+        upgrade: Default::default(),
     };
     Arc::new(LocalNode::new(
         options,

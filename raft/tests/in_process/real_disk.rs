@@ -107,6 +107,7 @@ fn three(timing: Timing, snapshots: SnapshotPolicy) -> (Vec<TempDir>, Vec<Option
         batch_commands_max: Options::BATCH_COMMANDS_MAX,
         state_bytes_max: Options::STATE_BYTES_MAX,
         known_version: storage::ClusterVersion::KNOWN,
+        upgrade: Default::default(),
     });
     ((0..3).map(|_| tempfile::tempdir().unwrap()).collect(), options.collect())
 }

@@ -237,3 +237,37 @@ async fn raise_version_without(cluster: &mut Cluster, id: NodeId) {
     directory.set_space(SpaceLevel::Ok);
     cluster.options[id as usize - 1].known_version = FORMER;
 }
+
+#[tokio::test(start_paused = true)]
+async fn one_member_holds_the_version_but_a_higher_cluster_still_takes_it() {
+    let mut cluster = Cluster::started(3, |options| {
+        options.known_version = NEXT;
+        options.upgrade.version_max = (options.node_id == 3).then_some(FORMER);
+    })
+    .await;
+    leader_sees(&cluster, &[Some(10), Some(10), Some(9)]).await;
+    // Whichever of them leads.
+    for _ in 0..6 {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        all_refuse(&cluster, &[1, 2, 3]).await;
+        let leader = cluster.leader().await;
+        cluster.node(leader).transfer(Some(leader % 3 + 1), in_secs(5)).await.unwrap();
+    }
+    cluster.options[2].upgrade.version_max = None;
+    start_as(&mut cluster, 3, NEXT).await;
+    all_have_version(&cluster, NEXT).await;
+
+    cluster.options[2].upgrade.version_max = Some(FORMER);
+    start_as(&mut cluster, 3, NEXT).await;
+    let new = cluster.add_non_member();
+    cluster.options[new as usize - 1].upgrade.version_max = Some(FORMER);
+    let address = cluster.start(new).await;
+    let join = MemberChange::AddLearner(Member { id: new, address });
+    cluster.node(1).change_members(join, in_secs(10)).await.unwrap();
+    all_have_version(&cluster, NEXT).await;
+    for id in [3, new] {
+        cluster.node(id).propose(put_of_the_next_version(&format!("by-{id}")), in_secs(5)).await.unwrap();
+    }
+    leader_sees(&cluster, &[Some(10); 4]).await;
+    cluster.stop().await;
+}

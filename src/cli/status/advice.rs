@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 const VOTERS_MIN: usize = 3;
 
 pub(super) fn of(cluster: &ClusterView) -> Vec<String> {
-    promotions(cluster).chain(different_tokens(cluster)).collect()
+    promotions(cluster).chain(held_version(cluster)).chain(different_tokens(cluster)).collect()
 }
 
 fn promotions(cluster: &ClusterView) -> impl Iterator<Item = String> {
@@ -15,6 +15,24 @@ fn promotions(cluster: &ClusterView) -> impl Iterator<Item = String> {
     let learners = cluster.nodes.iter().filter(|node| !node.voter && node.peer_address.is_some());
     learners.filter(|node| node.is_working()).take(missing).map(|node| {
         format!("node {0} has caught up, but does not vote; run `raft-namesrv members promote {0}`", node.id)
+    })
+}
+
+fn held_version(cluster: &ClusterView) -> impl Iterator<Item = String> {
+    let mut nodes = BTreeMap::<_, Vec<_>>::new();
+    for status in cluster.nodes.iter().flat_map(|node| &node.status) {
+        if let Some(max) = status.cluster_version_max {
+            nodes.entry((max, status.cluster_version > max)).or_default().push(status.node_id.to_string());
+        }
+    }
+    nodes.into_iter().map(|((max, is_exceeded), ids)| {
+        let effect = match is_exceeded {
+            true => "has no effect, because the cluster version is higher already; delete it",
+            false => {
+                "holds the cluster version; to finish the upgrade, delete it and restart one node at a time"
+            }
+        };
+        format!("clusterVersionMax={max} at node {} {effect}", ids.join(", "))
     })
 }
 

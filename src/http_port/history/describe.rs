@@ -157,6 +157,7 @@ fn describe_cluster_event(event: &ClusterEvent) -> (&'static str, String) {
                 |ids: &[u64]| if ids.is_empty() { "none".to_owned() } else { first_of(ids, ids.len()) };
             ("membersChanged", format!("voters: {}; learners: {}", list(voters), list(learners)))
         }
+        ClusterEvent::VersionRaised(to) => ("versionRaised", format!("the cluster version rose to {to}")),
         ClusterEvent::MemberChangeAsked { node, action } => {
             let what = match action {
                 MemberAction::Add => format!("add node {node}"),

@@ -8,6 +8,7 @@ fn diverged() -> (Status, Readiness) {
     let status = Status {
         cluster_version: storage::ClusterVersion::FIRST,
         known_version: storage::ClusterVersion(2),
+        version_max: None,
         node_id: 1,
         cluster_id: None,
         directory_id: 1,

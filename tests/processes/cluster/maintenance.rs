@@ -17,6 +17,8 @@ use std::sync::mpsc::{Sender, TryRecvError, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+const SNAPSHOTS: &str = "rocketmq_namesrv_raft_snapshot_duration_seconds_count{operation=\"build\"}";
+
 /// Returns the runbook's commands: check, drain, wait and undo.
 fn commands(nodes: &[Node], at: usize) -> [String; 4] {
     commands_of("../operate.md", &[("A,B,C", &address_list(nodes)), ("a.example:10076", &nodes[at].http())])
@@ -157,7 +159,6 @@ fn follow_the_runbook(former: Option<&str>) {
     until("the cluster version is raised", || {
         nodes.iter().all(|node| status(node)["clusterVersion"].as_u64() == known)
     });
-    const SNAPSHOTS: &str = "rocketmq_namesrv_raft_snapshot_duration_seconds_count{operation=\"build\"}";
     if former.is_some() {
         // The first one may have begun before the raise.
         let before: u64 = metric(&nodes[0], SNAPSHOTS);
@@ -213,4 +214,56 @@ fn drain_finishes_requests_closes_clients_and_transfers() {
     until_prints(0, &format!("drain --force --http {}", last.http()), "is drained");
     until_exits(0, &undo);
     until_exits(0, &format!("kv put n k v -n {}", node.at()));
+}
+
+#[test]
+#[ignore = "needs FORMER_BIN, an earlier build: run scripts/upgrade-test.sh"]
+fn the_runbook_upgrades_on_trial_and_goes_back() {
+    let former = std::env::var("FORMER_BIN").expect("set FORMER_BIN, or run scripts/upgrade-test.sh");
+    let dir = tempfile::tempdir().unwrap();
+    let write_settings =
+        |more: &str| Files(dir.path()).write("settings", &format!("snapshotEntries=100\n{more}"));
+    let new = cluster_with(dir.path(), &["-c", &write_settings("")]);
+    let empty: Vec<_> = new.into_iter().map(|node| node.kill().wiped()).collect();
+    let mut nodes: Vec<_> = empty.iter().map(|node| node.start_with(command_for(&former))).collect();
+    all_ready(&nodes);
+    let version = |node: &Node| status(node)["clusterVersion"].as_u64().unwrap();
+    let held = version(&nodes[0]);
+    let writer = Writer::start(&nodes);
+    let _brokers = Play::start(&address_list(&nodes), &["--brokers", "2", "--topics", "3", "--period", "1"]);
+    let restart_all = |nodes: &mut Vec<Node>, program: &dyn Fn() -> std::process::Command| {
+        for _ in 0..3 {
+            let node = nodes.remove(0).stop().start_with(program());
+            nodes.push(node);
+            all_ready(nodes);
+        }
+    };
+    let has_setting = |node: &Node, line| until_prints(0, &format!("settings -n {}", node.at()), line);
+
+    write_settings(&format!("clusterVersionMax={held}\norderMessageEnable=true"));
+    restart_all(&mut nodes, &program);
+    let status_line = format!("status -n {}", nodes[0].at());
+    until_prints(
+        0,
+        &status_line,
+        &format!("clusterVersionMax={held} at node 1, 2, 3 holds the cluster version"),
+    );
+    until_exits(0, &format!("settings set enableTopicList false -n {}", nodes[0].at()));
+    for node in &nodes {
+        let before: u64 = metric(node, SNAPSHOTS);
+        until("this build has written a snapshot", || metric::<u64>(node, SNAPSHOTS) > before);
+    }
+
+    restart_all(&mut nodes, &|| command_for(&former));
+    assert!(nodes.iter().all(|node| version(node) == held));
+    has_setting(&nodes[0], "\norderMessageEnable=true");
+    has_setting(&nodes[0], "\nenableTopicList=false");
+    until_broker_count(&nodes, 2);
+
+    write_settings("orderMessageEnable=true");
+    restart_all(&mut nodes, &program);
+    until("the version has risen", || nodes.iter().all(|node| version(node) > held));
+    until_prints(0, &format!("why --section cluster -n {}", nodes[0].at()), "the cluster version rose to");
+    writer.assert_nothing_is_lost(&nodes);
+    until_states_are_equal(&nodes);
 }

@@ -1,7 +1,10 @@
 //! The settings file, and how it relates to the cluster's settings.
 
 use crate::client::{Client, request};
-use crate::process::{Node, cluster_with, exit_status, failure_of, get, leader, program, stdout_of, until};
+use crate::operator::until_prints;
+use crate::process::{
+    Node, cluster_with, exit_status, failure_of, get, leader, program, status, stdout_of, until,
+};
 use raft_namesrv::test_kit::wire::codes::request as code;
 
 /// Returns whether `settings` prints exactly this line.
@@ -231,4 +234,27 @@ fn variables_of_flags_may_be_quoted() {
             assert!(shown.lines().any(|shown| shown == line), "{variable}={quoted}: {output:?}");
         }
     }
+}
+
+#[test]
+fn version_is_held_until_the_line_goes_and_a_late_line_only_warns() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("namesrv.conf");
+    let restart = |node: Node, text: &str| {
+        std::fs::write(&file, text).unwrap();
+        node.stop().start()
+    };
+    let (_, error) = failure_of(&["serve", "-p", "-DclusterVersionMax=8"]);
+    assert!(error.contains("clusterVersionMax=8 is not a cluster version from 9 on"), "{error}");
+    std::fs::write(&file, "clusterVersionMax=9").unwrap();
+    let node = Node::start(&dir.path().join("data"), &["-c", file.to_str().unwrap()]);
+    let shows = |node: &Node, command, text| until_prints(0, &format!("{command} -n {}", node.at()), text);
+    shows(&node, "status", "clusterVersionMax=9 at node 1 holds the cluster version");
+    assert_eq!(status(&node)["clusterVersion"], 9);
+
+    let node = restart(node, "");
+    shows(&node, "why --section cluster", "the cluster version rose to 10");
+    let node = restart(node, "clusterVersionMax=9");
+    assert!(node.startup_log.iter().any(|line| line.contains("clusterVersionMax=9 has no effect")));
+    shows(&node, "status", "clusterVersionMax=9 at node 1 has no effect");
 }

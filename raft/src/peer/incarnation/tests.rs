@@ -108,6 +108,7 @@ impl PeerNetwork for Hosts {
 fn process(id: u64, directory: &Arc<MemoryDirectory>, hosts: &Arc<Hosts>) -> Connector {
     let options = Options {
         known_version: storage::ClusterVersion::KNOWN,
+        upgrade: Default::default(),
         node_id: id,
         members: [(1, "n1"), (2, "n2")].map(|(id, name)| Member { id, address: name.into() }).into(),
         listen_address: None,

@@ -185,6 +185,7 @@ impl Cluster {
                     state_bytes_max: Options::STATE_BYTES_MAX,
                     // Keep version raises out of the entries that tests count.
                     known_version: storage::ClusterVersion::OLDEST_SERVED,
+                    upgrade: Default::default(),
                 };
                 adjust(&mut options);
                 options

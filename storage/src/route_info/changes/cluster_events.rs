@@ -19,6 +19,8 @@ impl RouteInfo {
             ClusterEvent::NodeDrained { .. }
             | ClusterEvent::MemberChangeAsked { .. }
             | ClusterEvent::Restored { .. } => true,
+            // Only the raise itself records it.
+            ClusterEvent::VersionRaised(_) => false,
             ClusterEvent::Suspension(asked) => self.suspension_changes(asked),
             ClusterEvent::MappingsDropped(asked) => self.has_unlisted_mappings(asked),
         }

@@ -1,6 +1,6 @@
 //! Reading and raising the replicated cluster version.
 
-use crate::command::Change;
+use crate::command::{Change, ClusterEvent};
 use crate::outcome::{Event, Outcome};
 use crate::route_info::RouteInfo;
 use crate::{ClusterVersion, Position};
@@ -53,6 +53,9 @@ impl RouteInfo {
         if reaches(ClusterVersion::NINTH) && !self.live.is_empty() {
             // Voids all digests, or no node would look at an unchanged registration again.
             self.settings_version = at;
+        }
+        if to > from && to >= ClusterVersion::TENTH {
+            events.push(Event::Cluster(Box::new(ClusterEvent::VersionRaised(to))));
         }
         Outcome::Done { changed: to > from }
     }

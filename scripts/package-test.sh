@@ -68,7 +68,7 @@ replaced_oldest() { [ "$(backup_files | wc -l)" = 2 ] && [ "$(backup_files | hea
 configure_backups() {
   on_host sh -ec '
     install -g raft-namesrv -m 0640 /dev/null /etc/raft-namesrv/backup-token
-    raft-namesrv token backup --add-to /var/lib/raft-namesrv/http-tokens >/etc/raft-namesrv/backup-token
+    raft-namesrv users put backup --role operator --token-file token >/etc/raft-namesrv/backup-token
     echo BACKUP_KEEP=2 >>/etc/raft-namesrv/environment
     mkdir /etc/systemd/system/raft-namesrv-backup.timer.d
     printf "%s\n" [Timer] OnCalendar= OnActiveSec=1 AccuracySec=1 RandomizedDelaySec=0 \
@@ -142,7 +142,7 @@ check '  the file is valid' prints '^kv entries +3$' on_host raft-namesrv backup
 check '  and private' prints '^raft-namesrv 600$' on_host stat -c '%U %a' "$newest"
 check '  like its directory' prints '^raft-namesrv 700$' on_host stat -c '%U %a' "$backups"
 check '  the cluster has recorded it' prints '^[0-9]+$' on_host raft-namesrv kv get RAFT_NAMESRV_BACKUP storedAtUnixSeconds
-on_host sed -i '/ backup$/d' /var/lib/raft-namesrv/http-tokens
+on_host raft-namesrv users delete backup --force --token-file token >/dev/null
 check 'a backup fails once its token is revoked' backup_fails 'valid token'
 check '  and deletes nothing' backups_are "$before"
 

@@ -90,7 +90,7 @@ impl NewCluster {
         unix_ms: u64,
     ) -> io::Result<()> {
         let Self { mut table, revision, member: Member { id, address }, .. } = self;
-        table.forget_members();
+        table.forget_members(id);
         if !Bug::RestoreTrustsBackup.is_on() {
             table.mark_controller_restored(revision.index);
         }

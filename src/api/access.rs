@@ -13,7 +13,7 @@ pub(crate) enum Access {
     Open,
     /// Whoever may look up routes: anyone, unless the node refuses unsigned reads.
     Reader,
-    /// The holder of a token.
+    /// An operator, or the holder of a token in the node's file.
     Token,
 }
 

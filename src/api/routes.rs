@@ -63,6 +63,7 @@ routes! {
     USERS: GET "/api/v1/users", Token, Freshness => Vec<UserView>;
     REQUESTS: GET "/api/v1/requests", Token, AuditQuery => Vec<MemberAnswer<Vec<RequestRecord>>>;
 
+    SET_ACCESS: POST "/api/v1/settings", Token, AccessSetting => AccessSetting;
     CHANGE_USER: POST "/api/v1/users", Token, UserChangeRequest => Vec<UserView>;
     CHANGE_MEMBERS: POST "/api/v1/members", Token, MemberChangeRequest => Vec<MemberView>;
     TRANSFER: POST "/api/v1/transfer", Token, TransferRequest => TransferResponse;

@@ -39,3 +39,13 @@ pub(crate) struct ConfigView {
     /// The replicated settings.
     pub(crate) cluster: BTreeMap<&'static str, String>,
 }
+
+/// A setting that controls access.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct AccessSetting {
+    #[cfg_attr(test, schemars(extend("enum" = storage::access::ACCESS_SETTINGS)))]
+    pub(crate) name: String,
+    /// The value as in a settings file.
+    pub(crate) value: String,
+}

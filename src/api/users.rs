@@ -10,10 +10,17 @@ use storage::user::Role;
 pub(crate) struct UserView {
     /// The name that the user signs requests with.
     pub access_key: String,
-    /// The user's permissions.
+    /// The user's permissions on the RocketMQ port. An operator's are those of `admin`.
     pub role: Role,
+    /// Whether the user has the role `operator`.
+    #[serde(default)]
+    pub operator: bool,
     /// Number of secret keys: two during a rotation.
     pub secret_count: usize,
+    /// Not in the response to a change. For each secret, when a running node has last verified it, in milliseconds since
+    /// the Unix epoch.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub last_used_unix_ms: Vec<Option<u64>>,
 }
 
 /// One change to the users.
@@ -34,7 +41,7 @@ pub(crate) enum UserChangeRequest {
     Delete {
         /// The user's name.
         access_key: String,
-        /// Allows deleting the last user, which opens the port.
+        /// Allows deleting the last user, after which `aclMode=enforce` refuses everyone.
         #[serde(default)]
         force: bool,
     },

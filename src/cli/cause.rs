@@ -95,10 +95,14 @@ impl Cause {
                 "is a majority running? Check `raft-namesrv status`, and see `raft-namesrv docs lost-quorum`"
             }
             Self::TokenRequired => {
-                "pass a token with --token-file, or for a read, sign with --access-key and --secret-key-file. To create a token, run `raft-namesrv token NAME --add-to DATA/http-tokens` (or \
-                 its httpTokenFile) on the node's host; it works immediately. The node logs why it refused"
+                "pass a token with --token-file, such as the one that `users put` has printed, or for a read, sign with --access-key and \
+                 --secret-key-file. If there is no operator, or its \
+                 secret is lost, run `raft-namesrv token NAME --add-to DATA/http-tokens` (or its httpTokenFile) on the node's \
+                 host; it works immediately. The node logs why it refused"
             }
-            Self::SignatureRequired => "sign with --access-key and --secret-key-file",
+            Self::SignatureRequired => {
+                "pass a user's token with --token-file, or sign with --access-key and --secret-key-file"
+            }
             // The messages already include advice.
             Self::NotCaughtUp | Self::NotFound | Self::OutcomeUnknown | Self::WatchGap => return None,
         })

@@ -18,7 +18,7 @@ static FILES: OnceLock<Vec<String>> = OnceLock::new();
 #[group(id = "identity")]
 #[command(next_help_heading = CONNECTION_HEADING, next_display_order = ADDRESS_FLAGS.len())]
 pub(crate) struct Args {
-    /// File with a token for the HTTP port, required for changes and backups
+    /// File with a token: a user's NAME:SECRET, which also signs RocketMQ requests, or one from `raft-namesrv token`
     #[arg(long, global = true, env = "RAFT_NAMESRV_TOKEN_FILE", value_name = "FILE")]
     token_file: Option<String>,
     /// User to sign RocketMQ requests and HTTP reads as

@@ -1,15 +1,20 @@
-//! `settings`: reads settings (request code 319) and changes the replicated ones (code 318).
+//! `settings`: reads settings (request code 319) and changes the cluster's: those about access over HTTP, and the
+//! others with code 318.
 
 use super::client::Client;
-use super::{Failure, export, one_cluster, output, output::Format, target::Target};
+use super::{Failure, export, http, one_cluster, output, output::Format, target::Target};
+use crate::api::{AccessSetting, routes};
 use crate::config::upstream::ENVIRONMENT_KEY;
-use crate::config::{parse_replicated, read_replicated};
+use crate::config::{parse_access, parse_replicated, read_replicated};
 use crate::remoting::protocol::ReadMode;
 use crate::remoting::wire::codes::request;
 use clap::Subcommand;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use storage::ClusterVersion;
+use storage::access::ACCESS_SETTINGS;
+use storage::cluster_version::Feature;
 use storage::settings::{SettingKind, Settings};
 
 /// Flags of `settings`.
@@ -32,7 +37,7 @@ enum Action {
         #[command(flatten)]
         target: Target,
     },
-    /// Change a replicated setting on all nodes, in one log entry
+    /// Change a replicated setting on all nodes, in one log entry; aclMode, aclOpenReads and writeNetworks need a token
     Set {
         /// Java property name
         key: String,
@@ -125,6 +130,9 @@ async fn set(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
         )));
     }
     let target = &one_cluster::check(target).await?;
+    if ACCESS_SETTINGS.contains(&key) {
+        return set_access(key, value, target).await;
+    }
     if Settings::kind(key) == SettingKind::Unknown {
         return set_unknown(key, value, target).await;
     }
@@ -141,6 +149,24 @@ async fn set(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
         output::warning(&format!("{key} is stored, but has no effect on raft-namesrv"));
     }
     print_set(key, &value, target)
+}
+
+async fn set_access(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
+    let (value, warning) =
+        parse_access(key, value).map_err(|why| Failure::refused(format!("{why}; nothing was changed")))?;
+    if let Some(warning) = &warning {
+        output::warning(warning);
+    }
+    let member = http::any_member(target).await?;
+    if !ClusterVersion(member.status.cluster_version).has(Feature::OnePolicy) {
+        return Err(Failure::refused(format!(
+            "below cluster version 10, each node has its own {key}, so nothing was changed. Set it in each node's file and \
+             restart one at a time, or finish the upgrade (`raft-namesrv docs upgrade`)"
+        )));
+    }
+    let request = routes::SET_ACCESS.request(&AccessSetting { name: key.to_owned(), value });
+    let set = http::api_at(&member.http, &request, target.timeout()).await?;
+    print_set(key, &set.value, target)
 }
 
 /// Sets a key that only a Java nameserver, or a newer release, can apply.

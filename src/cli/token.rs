@@ -33,13 +33,18 @@ pub(crate) fn run(Args { name, add_to, json }: &Args) -> Result<(), Failure> {
     if Path::new(add_to).exists() {
         Tokens::read(add_to).map_err(Failure::refused)?;
     }
-    let token = format!("{:032x}{:032x}", SystemRuntime.random_id(), SystemRuntime.random_id());
+    let token = random_secret();
     append(add_to, &format!("{} {name}\n", tokens::hash(&token)))
         .map_err(|error| Failure::refused(format!("cannot add a token to {add_to}: {error}")))?;
     if *json {
         return Ok(output::json(&serde_json::json!({ "name": name, "token": token }))?);
     }
     Ok(output::line(&token)?)
+}
+
+/// Returns 256 random bits in hex.
+pub(super) fn random_secret() -> String {
+    format!("{:032x}{:032x}", SystemRuntime.random_id(), SystemRuntime.random_id())
 }
 
 fn append(path: &str, line: &str) -> io::Result<()> {

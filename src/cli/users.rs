@@ -1,9 +1,9 @@
 //! `users`: manages the users of the RocketMQ port.
 
-use super::{Failure, http, one_cluster, output, output::Format, target::Target};
+use super::{Failure, http, one_cluster, output, output::Format, target::Target, token, why};
 use crate::api::{Freshness, UserChangeRequest, UserView, routes};
 use crate::util::near_miss::near_miss;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use storage::user::{Role, Secret};
 
@@ -16,19 +16,19 @@ pub(crate) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// List the users, without their secrets, and each node's aclMode
+    /// List the users, when each secret was last used, and each node's aclMode
     List(Target),
-    /// Add a user, or replace its role and secrets
+    /// Add a user and print its token, or replace its role and secrets
     Put {
         /// The user's access key
         name: String,
-        /// client (reads), broker (also registers) or admin (everything)
+        /// client (reads), broker (also registers), admin (all of the RocketMQ port) or operator (also all of the HTTP port)
         #[arg(long)]
         role: Role,
         /// File with the secret key (a second line adds another for rotation), /dev/stdin, or RocketMQ's
-        /// tools.yml or plain_acl.yml
+        /// tools.yml or plain_acl.yml [default: generate one for a new user]
         #[arg(long, value_name = "FILE")]
-        secret_from: String,
+        secret_from: Option<String>,
         #[command(flatten)]
         target: Target,
     },
@@ -36,7 +36,7 @@ enum Action {
     Delete {
         /// The user's access key
         name: String,
-        /// Allow deleting the last user, which opens the port to everyone
+        /// Allow deleting the last user, after which aclMode=enforce refuses everyone
         #[arg(long)]
         force: bool,
         #[command(flatten)]
@@ -49,13 +49,21 @@ enum Action {
 /// # Errors
 /// Fails if no member responds or the request is rejected.
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
+    let mut token = None;
     let (target, change) = match args.action {
         Action::List(target) => (target, None),
         Action::Delete { name, force, target } => {
             (target, Some(UserChangeRequest::Delete { access_key: name, force }))
         }
         Action::Put { name, role, secret_from, target } => {
-            let secrets = read_secrets(&secret_from, &name).map_err(Failure::refused)?;
+            let secrets = match secret_from {
+                Some(path) => read_secrets(&path, &name).map_err(Failure::refused)?,
+                None => {
+                    let secret = secret_for_new_user(&name, &target).await?;
+                    token = Some(format!("{name}:{secret}"));
+                    secret
+                }
+            };
             (target, Some(UserChangeRequest::Put { access_key: name, role, secrets }))
         }
     };
@@ -73,7 +81,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         Some(UserChangeRequest::Put { access_key, .. }) => Some(access_key.clone()),
         _ => None,
     };
-    let users: Vec<UserView> = match change {
+    let mut users: Vec<UserView> = match change {
         Some(change) => http::api_at(&at, &routes::CHANGE_USER.request(&change), timeout).await?,
         None => http::table(&target, &routes::USERS.request(&Freshness::default())).await?,
     };
@@ -81,17 +89,49 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     if let Some(mistake) = put.as_ref().and_then(|name| near_miss(name, others)) {
         output::warning(&format!("warning: {mistake}; that user is unchanged"));
     }
-    if target.format() == Format::Json {
-        return Ok(output::json(&json!({ "users": users, "aclModes": modes }))?);
+    users.iter_mut().filter(|user| user.operator).for_each(|user| user.role = Role::Operator);
+    match (target.format(), token) {
+        (Format::Json, None) => Ok(output::json(&json!({ "users": users, "aclModes": modes }))?),
+        (Format::Json, token) => {
+            Ok(output::json(&json!({ "users": users, "aclModes": modes, "token": token }))?)
+        }
+        // Nothing else, so that the output is a token file.
+        (Format::Text, Some(token)) => Ok(output::line(&token)?),
+        (Format::Text, None) => print(users, &modes),
     }
+}
+
+fn print(users: Vec<UserView>, modes: &BTreeMap<u64, Value>) -> Result<(), Failure> {
     if users.is_empty() {
-        return Ok(output::line("There are no users: no request needs a signature.")?);
+        output::line("There are no users.")?;
+    } else {
+        let row = |user: UserView| {
+            let times =
+                user.last_used_unix_ms.iter().map(|last| last.map_or("not seen".to_owned(), why::time));
+            let times = Some(times.collect::<Vec<_>>().join(", ")).filter(|times| !times.is_empty());
+            [
+                user.access_key,
+                user.role.to_string(),
+                user.secret_count.to_string(),
+                times.unwrap_or("-".to_owned()),
+            ]
+        };
+        output::table(["ACCESS KEY", "ROLE", "SECRETS", "LAST USED"], users.into_iter().map(row).collect())?;
     }
-    let rows =
-        users.into_iter().map(|user| [user.access_key, user.role.to_string(), user.secret_count.to_string()]);
-    output::table(["ACCESS KEY", "ROLE", "SECRETS"], rows.collect())?;
     let modes = modes.iter().map(|(id, mode)| format!("{} at node {id}", mode.as_str().unwrap_or("unknown")));
     Ok(output::line(&format!("aclMode is {}", modes.collect::<Vec<_>>().join(", ")))?)
+}
+
+/// Refuses a name that exists, because a new secret would lock out everyone who has the old one.
+async fn secret_for_new_user(name: &str, target: &Target) -> Result<String, Failure> {
+    let users =
+        http::table(target, &routes::USERS.request(&Freshness { stale: false, linearizable: true })).await?;
+    if users.iter().any(|user| user.access_key == name) {
+        return Err(Failure::refused(format!(
+            "user {name} exists, so nothing was changed; give --secret-from to replace its role and secrets, or delete it first"
+        )));
+    }
+    Ok(token::random_secret())
 }
 
 /// Reads a user's secrets and returns them one per line.

@@ -6,7 +6,7 @@ use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
 use crate::remoting::protocol::remarks;
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::result;
-use crate::security::access::{explained, is_change};
+use crate::security::access::{NEEDED_ROLE_FIELD, explained, is_change};
 use hyper::{Method, StatusCode};
 use std::fmt::Display;
 
@@ -90,7 +90,10 @@ impl CallError {
             remarks::DISABLED => {
                 "topic listing is off (enableAllTopicList or enableTopicList is false)".to_owned()
             }
-            other => explained(other),
+            other => match reply.field(NEEDED_ROLE_FIELD) {
+                Some(role) => format!("{}; it needs the role {role}", explained(other).trim_end_matches('.')),
+                None => explained(other),
+            },
         };
         Self::at(
             address,

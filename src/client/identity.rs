@@ -18,7 +18,7 @@ use storage::user::Secret;
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct ClientCredentials {
-    /// A file with a token for HTTP ports.
+    /// A file with a token for HTTP ports. Without `access_key`, a user's `NAME:SECRET` also signs as that user.
     pub token_file: Option<String>,
     /// The user that signs requests to RocketMQ ports.
     pub access_key: Option<String>,
@@ -74,17 +74,21 @@ impl Identity {
 impl ClientCredentials {
     /// Loads the files, and reports ambiguous content through `warn`.
     pub(crate) fn load(&self, warn: fn(&str)) -> Result<Identity, String> {
-        let first_secret = |path: &Option<String>, user| {
-            path.as_deref().map(|path| first_secret(path, user, warn)).transpose()
+        let key = self.secret_key_file.as_deref();
+        let key = key.map(|path| first_secret(path, read_secrets(path, warn)?, self.access_key.as_deref()));
+        let user = match (self.access_key.clone(), key.transpose()?) {
+            (Some(user), Some((secret, _))) | (None, Some((secret, Some(user)))) => Some((user, secret)),
+            (None, None) => None,
+            _ => return Err("--access-key and --secret-key-file must be used together".to_owned()),
         };
-        let user =
-            match (self.access_key.clone(), first_secret(&self.secret_key_file, self.access_key.as_deref())?)
-            {
-                (Some(user), Some((secret, _))) | (None, Some((secret, Some(user)))) => Some((user, secret)),
-                (None, None) => None,
-                _ => return Err("--access-key and --secret-key-file must be used together".to_owned()),
-            };
-        let token = first_secret(&self.token_file, None)?.map(|(token, _)| token);
+        let token = self.token_file.as_deref();
+        let token =
+            token.map(|path| first_secret(path, read_with(SecretFile::parse_token, path, warn)?, None));
+        let token = token.transpose()?.map(|(token, _)| token);
+        let user = user.or_else(|| {
+            let (name, secret) = str::from_utf8(token.as_ref()?.expose()).ok()?.rsplit_once(':')?;
+            Some((name.to_owned(), Secret::new(secret)))
+        });
         let config = self.tls_config(warn)?.map(Arc::new);
         let rocketmq_tls = config.clone().filter(|_| self.tls);
         let http_tls = config.filter(|_| self.https);
@@ -112,7 +116,15 @@ impl ClientCredentials {
 
 /// Reads a secrets file, and reports ambiguous content through `warn`.
 pub(crate) fn read_secrets(path: &str, warn: fn(&str)) -> Result<SecretFile, String> {
-    let file = SecretFile::parse(path, files::read(path)?.0.expose())?;
+    read_with(SecretFile::parse, path, warn)
+}
+
+fn read_with(
+    parse: fn(&str, &[u8]) -> Result<SecretFile, String>,
+    path: &str,
+    warn: fn(&str),
+) -> Result<SecretFile, String> {
+    let file = parse(path, files::read(path)?.0.expose())?;
     for warning in &file.warnings {
         warn(warning);
     }
@@ -120,7 +132,11 @@ pub(crate) fn read_secrets(path: &str, warn: fn(&str)) -> Result<SecretFile, Str
 }
 
 /// Returns the first secret in a file, and the user that the file names, if any.
-fn first_secret(path: &str, user: Option<&str>, warn: fn(&str)) -> Result<(Secret, Option<String>), String> {
-    let SecretFile { secrets, access_key, .. } = read_secrets(path, warn)?.of_user(path, user)?;
+fn first_secret(
+    path: &str,
+    file: SecretFile,
+    user: Option<&str>,
+) -> Result<(Secret, Option<String>), String> {
+    let SecretFile { secrets, access_key, .. } = file.of_user(path, user)?;
     Ok((secrets.into_iter().next().ok_or_else(|| format!("{path} is empty"))?, access_key))
 }

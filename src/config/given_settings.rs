@@ -1,30 +1,53 @@
-//! The cluster settings that a node was given, compared with those of its earlier starts. Only a value that has changed
-//! counts, so that an untouched file never undoes `settings set`.
+//! The cluster settings that a node was given. It reports them, and the tables decide what that changes.
+//!
+//! Below cluster version 10 the tables cannot, and 0.2.0 may come back. The node then finds its edits itself, with a
+//! record in its data directory, and keeps what it has inherited under that release.
 
-use crate::node::data_directory::GIVEN_SETTINGS_FILE;
-use std::collections::BTreeMap;
+use crate::node::data_directory::{GIVEN_SETTINGS_FILE, INHERITED_ACL_FILE};
+use crate::security::access::{AccessRules, AclMode};
+use serde::Deserialize;
 use std::path::Path;
 use std::{fs, io};
+use storage::command::{Lines, Name};
 
-/// By key, the last value that a node was given. Its file has this as a JSON object.
-pub(crate) type Record = BTreeMap<String, String>;
+/// Settings of a node that it reports too, because they should be equal on all.
+pub(crate) const COMPARED_KEYS: [&str; 2] = ["configBlackList", "tls.server.mode"];
 
-/// What a start adds to the record.
+/// What a node was given at this start.
+#[derive(Debug, Clone)]
+pub(crate) struct GivenSettings {
+    /// The cluster settings, and the [`COMPARED_KEYS`].
+    pub(crate) lines: Lines,
+    /// The keys with an invalid value, and the error for each.
+    pub(crate) invalid: Vec<(Name, String)>,
+    pub(crate) news: News,
+}
+
+impl GivenSettings {
+    /// Refuses an invalid value that differs from the `earlier` one. Java starts with such a value, so a file that
+    /// comes from there may have it.
+    pub(crate) fn check_edits(&self, earlier: &Lines) -> Result<(), String> {
+        let edited = self.invalid.iter().find(|(key, _)| earlier.get(key) != self.lines.get(key));
+        edited.map_or(Ok(()), |(_, why)| Err(format!("{why}; correct the value")))
+    }
+}
+
+/// What a start adds to the record, which is a JSON object with the last value of each key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum News {
-    /// The node is new, or has run a release that kept no record.
-    FirstRecord(Record),
+    /// The node has no record.
+    FirstRecord(Lines),
     Edits {
-        earlier: Record,
-        edited: Record,
+        earlier: Lines,
+        edited: Lines,
     },
 }
 
 impl News {
     /// Compares `given` with the record in the directory `data`. Also returns a warning if the record is unusable.
-    pub(crate) fn find(data: &Path, mut given: Record) -> (Self, Option<String>) {
+    pub(crate) fn find(data: &Path, mut given: Lines) -> (Self, Option<String>) {
         let path = data.join(GIVEN_SETTINGS_FILE);
-        match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice::<Record>(&bytes)?)) {
+        match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice::<Lines>(&bytes)?)) {
             Ok(earlier) => {
                 given.retain(|key, value| earlier.get(key) != Some(value));
                 (Self::Edits { earlier, edited: given }, None)
@@ -39,8 +62,22 @@ impl News {
             }
         }
     }
+}
 
-    pub(crate) fn is_edited(&self, key: &str) -> bool {
-        matches!(self, Self::Edits { edited, .. } if edited.contains_key(key))
+/// What a node of 0.2.0 without an `aclMode` enforces because the other voters do.
+#[derive(Deserialize, PartialEq)]
+#[serde(rename_all = "lowercase")]
+enum Inherited {
+    Changes,
+    Everything,
+}
+
+/// Makes what the node in the directory `data` has inherited its own.
+pub(super) fn keep_inherited(data: &Path, rules: &mut AccessRules) {
+    let bytes = fs::read(data.join(INHERITED_ACL_FILE)).unwrap_or_default();
+    if let Ok(inherited) = serde_json::from_slice::<Inherited>(&bytes) {
+        rules.own.mode = AclMode::Enforce;
+        rules.own.open_reads |= inherited == Inherited::Changes;
+        rules.is_inherited = true;
     }
 }

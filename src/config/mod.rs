@@ -3,7 +3,8 @@
 //!
 //! There are three kinds of settings. *Node* settings apply to this process and are listed in [`settings`].
 //! *Replicated* settings ([`storage::settings`]) belong to the cluster, which takes them from the file at bootstrap and
-//! after an edit. Java keys *without effect* are accepted and listed in a single warning.
+//! after an edit. That includes the [access settings](storage::access), although [`settings`] parses them.
+//! Java keys *without effect* are accepted and listed in a single warning.
 
 mod address;
 mod environment;
@@ -46,25 +47,26 @@ pub use options::NodeConfig;
 pub(crate) use pod::POD_ID_STEP;
 pub(crate) use security::check_unknown;
 pub(crate) use table::settings;
-pub(crate) use value::parse_replicated;
+pub(crate) use value::{Parsed, parse_replicated};
 
 use crate::namesrv::handlers::NodeSettings;
 use crate::namesrv::service::NO_SOURCE;
 use crate::node::data_directory;
 use crate::node::{Listeners, RunError};
 use crate::remoting::wire::Serialization;
-use crate::security::access::Inherited;
 use crate::security::credentials::TlsMode;
 use crate::util::address::is_loopback;
 use crate::util::text;
 use address::{check_distinct, offset_port};
 use file::Property;
-use given_settings::{News, Record};
+use given_settings::{COMPARED_KEYS, GivenSettings, News};
 use raft::{Member, NodeId};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
-use storage::command::{Change, Name, Origin, UpdateSettings};
+use storage::access::{ACCESS_SETTINGS, AccessPolicy, MODE_KEY};
+use storage::cluster_version::Feature;
+use storage::command::{Change, Lines, Name, Origin, UpdateSettings};
 use storage::settings::{SettingKind, Settings};
 use storage::{ClusterVersion, Command};
 use tokio::net::TcpListener;
@@ -143,6 +145,8 @@ pub(crate) struct Config {
     pub unused_java_keys: Vec<(String, String)>,
     /// Replicated settings from the file. They become the first command of a new cluster.
     pub replicated: Vec<(Name, Name)>,
+    /// The names of the access settings that are given.
+    given_access: Vec<&'static str>,
     /// The replicated settings whose values are invalid, with the text as given and the reason.
     invalid: Vec<(String, String, String)>,
     /// Whether both keys are given whose defaults undo `tls.server.need.client.auth=require`.
@@ -166,7 +170,7 @@ impl Config {
         let http_given = flags.http_listen.is_some() || file.has("httpListen");
         let tls_enable_given = file.has("tls.enable");
         let mut config = Self::base_defaults();
-        config.node.server.access.inherited = (!file.has("aclMode")).then(Inherited::default);
+        config.given_access = ACCESS_SETTINGS.into_iter().filter(|key| file.has(key)).collect();
         config.chooses_client_checks = file.has("tls.server.authClient") && file.has("tls.server.mode");
         config.warnings = std::mem::take(&mut file.warnings);
         for setting in settings() {
@@ -228,6 +232,7 @@ impl Config {
             black_list: String::new(),
             unused_java_keys: Vec::new(),
             replicated: Vec::new(),
+            given_access: Vec::new(),
             invalid: Vec::new(),
             chooses_client_checks: false,
             near_misses: Vec::new(),
@@ -389,7 +394,7 @@ impl Config {
         ))
     }
 
-    /// Finds the cluster settings that were edited since the last start in the data directory.
+    /// Collects the cluster settings that the node was given, and what its data directory knows of earlier ones.
     ///
     /// # Errors
     /// The node would start without something that its settings ask for: it has no data and a key is misspelled, or an
@@ -398,18 +403,25 @@ impl Config {
         if !self.near_misses.is_empty() && !data_directory::has_cluster(&self.node.data) {
             return Err(self.near_misses.join("\n"));
         }
-        let mut given: Record =
-            self.replicated.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
-        let with_effect =
-            || self.invalid.iter().filter(|(key, ..)| Settings::kind(key) == SettingKind::Replicated);
-        // Recorded as written, so that only an edit to an invalid value is refused.
-        given.extend(with_effect().map(|(key, text, _)| (key.clone(), text.clone())));
-        let (news, warning) = News::find(&self.node.data, given);
-        if let Some((.., why)) = with_effect().find(|(key, ..)| news.is_edited(key)) {
-            return Err(format!("{why}; correct the value"));
+        let mut lines: Lines = self.replicated.iter().cloned().collect();
+        let mut invalid = Vec::new();
+        for (key, text, why) in
+            self.invalid.iter().filter(|(key, ..)| Settings::kind(key) == SettingKind::Replicated)
+        {
+            // Recorded as written, so that only an edit to an invalid value is refused.
+            lines.insert(key.into(), text.into());
+            invalid.push((key.into(), why.clone()));
         }
+        let (news, warning) = News::find(&self.node.data, lines.clone());
         self.warnings.extend(warning);
-        self.node.given_settings = Some(news);
+        let is_reported = |key| self.given_access.contains(&key) || COMPARED_KEYS.contains(&key);
+        let reported = settings().filter(|setting| is_reported(setting.key));
+        lines.extend(reported.map(|setting| (setting.key.into(), setting.get(self).into())));
+        let given = GivenSettings { lines, invalid, news };
+        if let News::Edits { earlier, .. } = &given.news {
+            given.check_edits(earlier)?;
+        }
+        self.node.given_settings = Some(given);
         Ok(())
     }
 
@@ -444,7 +456,13 @@ impl Config {
         self.node.settings = settings;
         let shown = self.shown();
         self.node.shown_settings.extend(shown);
-        self.node.bootstrap = initial_commands(self.replicated);
+        let has_policy = self.node.version_max.is_none_or(|max| max.has(Feature::OnePolicy));
+        let access =
+            Some(&self.node.server.access.own).filter(|own| has_policy && **own != AccessPolicy::default());
+        self.node.bootstrap = initial_commands(self.replicated, access);
+        if !self.given_access.contains(&MODE_KEY) {
+            given_settings::keep_inherited(&self.node.data, &mut self.node.server.access);
+        }
         Ok(self.node)
     }
 
@@ -455,15 +473,27 @@ impl Config {
     }
 }
 
-/// Returns the commands that give a new cluster the replicated settings from the file.
-fn initial_commands(properties: Vec<(Name, Name)>) -> Vec<Command> {
-    if properties.is_empty() {
-        return Vec::new();
-    }
+/// Parses the value of an access setting, and returns it in canonical form.
+///
+/// # Errors
+/// The value is invalid, or `key` is no access setting.
+pub(crate) fn parse_access(key: &str, text: &str) -> Result<Parsed<String>, String> {
+    let setting = settings().find(|setting| setting.key == key && ACCESS_SETTINGS.contains(&key));
+    let setting = setting.ok_or_else(|| format!("the name must be one of {}", ACCESS_SETTINGS.join(", ")))?;
+    let mut config = Config::base_defaults();
+    let warning = setting.set(&mut config, text)?;
+    Ok((setting.get(&config), warning))
+}
+
+/// Returns the commands that give a new cluster the cluster settings from the file.
+fn initial_commands(properties: Vec<(Name, Name)>, access: Option<&AccessPolicy>) -> Vec<Command> {
+    let access = access.map(|own| Change::UpdateAccess(UpdateSettings { properties: own.to_update() }));
     // The founding members must agree on these commands, so all of them support the version.
-    let version = Settings::default().updated(&properties).0.needs_version();
+    let of_settings = Settings::default().updated(&properties).0.needs_version();
+    let version = access.iter().map(Change::needs_version).fold(of_settings, Ord::max);
     let raise = (version > ClusterVersion::FIRST).then_some(Change::RaiseClusterVersion(version));
-    let changes = raise.into_iter().chain([Change::UpdateSettings(UpdateSettings { properties })]);
+    let settings = (!properties.is_empty()).then_some(Change::UpdateSettings(UpdateSettings { properties }));
+    let changes = [raise, settings, access].into_iter().flatten();
     // No node or time in the origin, so that the commands are identical on all nodes.
     changes.map(|change| Command { origin: Origin::default(), change }).collect()
 }

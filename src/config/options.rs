@@ -50,8 +50,8 @@ pub struct NodeConfig {
     pub bootstrap: Vec<Command>,
     /// The entries of Java's KV file, for a new cluster.
     pub(crate) java_kv_file: Option<Arc<JavaKvFile>>,
-    /// How the cluster settings that this node was given differ from those of its last start.
-    pub(crate) given_settings: Option<super::given_settings::News>,
+    /// The cluster settings that this node was given.
+    pub(crate) given_settings: Option<super::given_settings::GivenSettings>,
     /// Settings of this node that code 319 reports and code 318 does not change.
     pub settings: NodeSettings,
     /// All settings of this node, as `serve -p` prints them.

@@ -6,7 +6,7 @@ use super::value::{self, Syntax};
 use super::{Config, parse_serialization};
 use crate::remoting::protocol::ReadMode;
 use crate::remoting::wire::Serialization;
-use crate::security::access::{AclMode, Networks};
+use crate::security::access::{AclMode, Networks, parse_networks};
 use crate::security::credentials::{ClientAuth, TlsMode};
 use crate::util::text;
 use raft::{Member, NodeId};
@@ -262,7 +262,7 @@ impl Keywords for ClientAuth {
 }
 
 impl Keywords for AclMode {
-    const ALL: &[(&str, Self)] = &[("off", Self::Off), ("warn", Self::Warn), ("enforce", Self::Enforce)];
+    const ALL: &[(&str, Self)] = &AclMode::ALL;
 }
 
 impl<T: Keywords> Choice for T {
@@ -323,7 +323,7 @@ impl Slot<'_> {
                 return Err(Some("this is a placeholder; replace it with the actual secret".to_owned()));
             }
             Self::Secret(value) => *value = Secret::new(text),
-            Self::Networks(value) => *value = text.parse().map_err(Some)?,
+            Self::Networks(value) => *value = parse_networks(text).map_err(Some)?,
             Self::Choice(value) => value.choose(text).ok_or(None)?,
             Self::ReadMode(value) => {
                 *value = match text.to_ascii_lowercase().as_str() {

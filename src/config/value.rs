@@ -1,7 +1,9 @@
 //! Parses setting values from any source: a file, an environment variable, `-D`, or the `settings` command.
 
+use crate::namesrv::handlers::settings::only_by_command;
 use crate::util::{paths, text};
 use std::path::{Path, PathBuf};
+use storage::access::ACCESS_SETTINGS;
 use storage::settings::{Form, ReplicatedSetting};
 
 /// A value, with a warning if the input is ambiguous or Java would interpret it differently.
@@ -63,6 +65,9 @@ fn free_form_warning(key: &str, text: &str) -> Option<String> {
 /// # Errors
 /// The value is invalid, or `key` is not a replicated setting. A node itself rejects neither, as in Java.
 pub(crate) fn parse_replicated(key: &str, text: &str) -> Result<Parsed<String>, String> {
+    if ACCESS_SETTINGS.contains(&key) {
+        return Err(only_by_command(key));
+    }
     let Some(&ReplicatedSetting { form, .. }) = ReplicatedSetting::named(key) else {
         return Err(format!("{key} is not a cluster setting (`raft-namesrv docs settings` lists them)"));
     };

@@ -157,8 +157,9 @@ impl NodeBuilder {
                 )));
             }
             let read = backup_file::read(&file);
-            let (head, table) =
+            let (head, mut table) =
                 read.map_err(|error| Error::Invalid(format!("cannot use {}: {error}", file.display())))?;
+            table.forget_given_settings();
             let cluster =
                 plan_cluster(head.cluster_id, table, member, REVISION_BUMP).map_err(Error::Invalid)?;
             Ok::<_, Error>(LockedDirectory::empty(&config.node.data)?.begin_cluster(cluster)?)

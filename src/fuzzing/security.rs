@@ -2,7 +2,7 @@
 
 use super::decode_chunks;
 use crate::rocketmq_port::tls_session::TlsSession;
-use crate::security::access::{AccessRules, AclMode, AuditedRequest, signature};
+use crate::security::access::{AccessPolicy, AccessRules, AclMode, AuditedRequest, signature};
 use crate::security::credentials::tls::{self, ClientCheck, ServerCheck};
 use bytes::{Bytes, BytesMut};
 use rustls::{ClientConnection, ServerConfig};
@@ -100,7 +100,10 @@ pub fn signed_headers(bytes: &[u8]) {
     let user = Some(User { role: Role::Admin, secrets: vec![secret.clone()] });
     let change = Change::SetUser(SetUser { access_key: "ops".into(), user, force: false });
     table.apply_entry(LogId { term: 1, index: 1 }, &[Command { origin: Origin::default(), change }]);
-    let rules = AccessRules { mode: AclMode::Enforce, ..AccessRules::default() };
+    let rules = AccessRules {
+        own: AccessPolicy { mode: AclMode::Enforce, ..AccessPolicy::default() },
+        ..AccessRules::default()
+    };
     let passes = |command: &_| rules.check(command, [127, 0, 0, 1].into(), &table).objection.is_none();
     for command in decode_chunks([bytes]).0 {
         assert!(!passes(&command));

@@ -4,7 +4,7 @@ use super::host_names::{HostNames, host_of, is_literal};
 use crate::api::{Access, routes};
 use crate::config::NodeConfig;
 use crate::node::RunningNode;
-use crate::security::access::{AuditedRequest, Verdict, http_signature};
+use crate::security::access::{AuditedRequest, Proof, Verdict, http_signature};
 use crate::security::credentials::tokens::Tokens;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request, State};
@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use storage::command::Name;
 use storage::directory::TOKENS_FILE;
+use storage::user::Role;
 use tokio::time::sleep;
 
 /// Any of these headers marks a request from a web page or a proxy, regardless of its source address.
@@ -26,9 +27,8 @@ const FOREIGN_HEADERS: [&str; 6] =
     ["origin", "sec-fetch-site", "forwarded", "x-forwarded-for", "x-real-ip", "via"];
 
 const WATCH_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-const DIGEST_INTERVAL: Duration = Duration::from_secs(2);
-const NO_USER: &str = "with aclMode=enforce, this request needs a valid token or a user's signature\n";
-const NO_TOKEN: &str = "this request needs a valid token\n";
+const NO_USER: &str = "with aclMode=enforce, this request needs a valid token or a user's signature; the role client is enough\n";
+const NO_TOKEN: &str = "this request needs a valid token: NAME:SECRET of a user with the role operator, or one from `raft-namesrv token`\n";
 const FOREIGN_HOST: &str = "this port is on loopback, and the request names another host; use an IP address or localhost, or send a token\n";
 
 /// The sender of an authenticated request, as `name@address`.
@@ -54,29 +54,31 @@ impl Authorizer {
         Arc::new(Self { token_file, trust_loopback, host_names, running })
     }
 
-    /// Returns the sender's name. Reads the token file on every call, so that a revocation takes effect
+    /// Returns the sender's name and role. Reads the token file on every call, so that a revocation takes effect
     /// immediately.
-    async fn authenticate(&self, peer: SocketAddr, headers: &HeaderMap) -> Result<String, String> {
+    async fn authenticate(&self, peer: SocketAddr, headers: &HeaderMap) -> Result<(String, Role), String> {
         let Some(value) = headers.get(header::AUTHORIZATION) else {
             let is_trusted = self.trust_loopback && is_local(peer, headers);
-            return is_trusted.then(|| "loopback".to_owned()).ok_or_else(|| "no token".to_owned());
+            return is_trusted
+                .then(|| ("loopback".to_owned(), Role::Operator))
+                .ok_or_else(|| "no token".to_owned());
         };
-        let parts = value.to_str().unwrap_or_default().split_once(' ');
+        let parts = str::from_utf8(value.as_bytes()).unwrap_or_default().split_once(' ');
         let (_, token) =
             parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).ok_or("no bearer token")?;
-        let path = self.token_file.clone();
-        let tokens = on_thread(move || Tokens::read(&path)).await.map_err(|e| e.to_string())??;
-        Ok(tokens.name_of(token.trim()).ok_or("unknown token")?.to_owned())
-    }
-
-    /// Keeps the digest of the tokens current, since the node's status must not wait for the disk. Runs until it is dropped.
-    pub(super) async fn follow_tokens(&self) {
-        loop {
-            let path = self.token_file.clone();
-            // A file that is missing or invalid accepts no token.
-            let digest = on_thread(move || Tokens::read(&path).unwrap_or_default().digest()).await;
-            *self.running.tokens_digest.lock() = digest.ok();
-            sleep(DIGEST_INTERVAL).await;
+        let (token, path) = (token.trim(), self.token_file.clone());
+        let tokens = on_thread(move || Tokens::read(&path)).await.map_err(|e| e.to_string())?;
+        if let Some(name) = tokens.as_ref().ok().and_then(|tokens| tokens.name_of(token)) {
+            return Ok((name.to_owned(), Role::Operator));
+        }
+        let table = self.running.node.table();
+        match Proof::of_token(token, &table) {
+            Some(user) => {
+                self.running.service.audit.note_use(user, &table);
+                Ok((user.name.to_string(), user.role))
+            }
+            None if token.contains(':') => Err("a wrong user or secret in the token".to_owned()),
+            None => Err(tokens.err().unwrap_or_else(|| "unknown token".to_owned())),
         }
     }
 
@@ -102,9 +104,12 @@ impl Authorizer {
         }
         // A command sends all that it has, and its token may be one of another node.
         let signature = headers.get(http_signature::HEADER);
-        if signature.is_some_and(|signature| http_signature::verify(path, signature.as_bytes(), &table))
-            || self.trust_loopback && is_local(peer, headers)
-        {
+        let signer =
+            signature.and_then(|signature| http_signature::verify(path, signature.as_bytes(), &table));
+        if let Some(user) = signer {
+            self.running.service.audit.note_use(user, &table);
+        }
+        if signer.is_some() || self.trust_loopback && is_local(peer, headers) {
             return Ok(());
         }
         let signed = if signature.is_some() { "a wrong user or signature" } else { "no signature" };
@@ -164,7 +169,18 @@ pub(super) async fn check(
         };
     }
     let name = match authorizer.authenticate(peer, request.headers()).await {
-        Ok(name) => name,
+        Ok((name, Role::Operator)) => name,
+        Ok((name, role)) => {
+            let why = format!("user {name} has the role {role}, and this request needs the role operator");
+            let status = StatusCode::FORBIDDEN;
+            authorizer.running.service.audit.record(
+                audited(&name),
+                Verdict::Refused,
+                status.as_u16().into(),
+                &why,
+            );
+            return (status, why + "\n").into_response();
+        }
         Err(why) => return authorizer.refuse(audited(""), &why, NO_TOKEN),
     };
     let audited = audited(&name);

@@ -4,7 +4,7 @@
 use super::lists::{self, Lookup};
 use super::serve::Serve;
 use super::{member_lookups, replies};
-use crate::api::{ClusterSetting, MemberAnswer, NodeSetting, SettingsView, routes};
+use crate::api::{MemberAnswer, routes};
 use crate::namesrv::handlers::NodeSettings;
 use crate::node::RunningNode;
 use axum::Router;
@@ -16,7 +16,6 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use storage::RouteInfo;
-use storage::settings::replicated_settings;
 use tokio::time::Instant;
 
 /// Timeout for the members' responses.
@@ -43,7 +42,7 @@ pub(super) fn router(running: RunningNode, own: NodeSettings) -> Router {
         .serve(&routes::CLUSTER_TOPICS, |State(running), Query(query)| all(running, Lookup::Topics(query)))
         .serve(&routes::CLUSTER_ROUTE, |State(running), Query(query)| all(running, Lookup::Route(query)))
         .serve(&routes::SETTINGS, move |State(running)| {
-            read_local(running, move |table| settings(table, &own))
+            read_local(running, move |table| super::settings::list(table, &own))
         })
         .with_state(running)
 }
@@ -83,18 +82,4 @@ pub(super) async fn ask_all(
         }
     };
     join_all(ids.into_iter().map(ask)).await
-}
-
-/// The replicated settings that have an effect, and the node settings that code 319 reports to any client.
-fn settings(table: &RouteInfo, own: &NodeSettings) -> SettingsView {
-    let mut now = table.settings().properties();
-    let cluster = replicated_settings().map(|setting| ClusterSetting {
-        name: setting.name.to_owned(),
-        value: now.remove(setting.name),
-        default: setting.default.to_owned(),
-        help: setting.help.unwrap_or_default().to_owned(),
-    });
-    let set = own.shown.iter().filter(|(_, value)| !value.is_empty());
-    let node = set.map(|(name, value)| NodeSetting { name: name.to_string(), value: value.to_string() });
-    SettingsView { cluster: cluster.collect(), node: node.collect() }
 }

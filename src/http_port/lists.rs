@@ -34,6 +34,8 @@ pub(super) enum Lookup {
     Requests(AuditQuery),
     /// The groups that the alert with this key is about.
     TroubledGroups(String),
+    /// When each secret was last used.
+    SecretUses {},
 }
 
 impl Lookup {
@@ -41,6 +43,7 @@ impl Lookup {
         let table = &running.node.table();
         match self {
             Self::Requests(query) => json!(running.service.audit.records(query)),
+            Self::SecretUses {} => json!(running.service.audit.secret_uses.of_users(table)),
             Self::Topics(query) => json!(topics::list(table, query)),
             Self::Route(RouteQuery { topic }) => json!(route(table, topic)),
             Self::TroubledGroups(key) => json!(running.troubled_groups().remove(key).unwrap_or_default()),

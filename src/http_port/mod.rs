@@ -32,6 +32,7 @@ mod route;
 mod routes;
 mod serve;
 mod server;
+mod settings;
 mod slots;
 mod users;
 pub(crate) mod watch;
@@ -66,10 +67,6 @@ pub(crate) async fn serve(listener: TcpListener, running: RunningNode, config: N
         .merge(page::router())
         .fallback(error::not_found)
         .method_not_allowed_fallback(error::method_not_allowed)
-        .layer(axum::middleware::from_fn_with_state(Arc::clone(&authorizer), authorize::check));
-    tokio::join!(
-        disk.follow(config.data),
-        authorizer.follow_tokens(),
-        server::run(listener, tls, router, slots)
-    );
+        .layer(axum::middleware::from_fn_with_state(authorizer, authorize::check));
+    tokio::join!(disk.follow(config.data), server::run(listener, tls, router, slots));
 }

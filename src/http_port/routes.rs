@@ -4,9 +4,7 @@ use super::metrics::{self, NodeMetrics};
 use super::replies;
 use super::serve::Serve;
 use super::{address_server, cluster, controller, drain, fleet, membership, users};
-use crate::api::{
-    ConfigView, Freshness, HashQuery, HistoryQuery, HistoryView, MarkedHistory, openapi, routes,
-};
+use crate::api::{Freshness, HashQuery, HistoryQuery, HistoryView, MarkedHistory, openapi, routes};
 use crate::namesrv::health::SAMPLE_TOPICS;
 use crate::node::RunningNode;
 use crate::node::status::Readiness;
@@ -16,7 +14,6 @@ use axum::extract::{FromRef, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use raft::util::on_thread;
-use storage::settings::{SettingKind, Settings};
 
 /// State shared by the handlers.
 #[derive(Clone)]
@@ -46,7 +43,7 @@ pub(super) fn router(running: RunningNode, node_metrics: NodeMetrics) -> Router 
         .serve(&routes::STATUS, status)
         .serve(&routes::CLUSTER, cluster::show)
         .serve(&routes::CONTROLLER, controller::show)
-        .serve(&routes::CONFIG, config)
+        .serve(&routes::CONFIG, super::settings::config)
         .serve(&routes::BROKERS, fleet::brokers)
         .serve(&routes::FLEET, fleet::show)
         .serve(&routes::VIEWS, fleet::views)
@@ -55,6 +52,7 @@ pub(super) fn router(running: RunningNode, node_metrics: NodeMetrics) -> Router 
         .serve(&routes::BACKUP, super::backup::get)
         .serve(&routes::LOG, async || crate::node::recent_log::RECENT.text())
         .serve(&routes::USERS, users::list)
+        .serve(&routes::SET_ACCESS, super::settings::set_access)
         .serve(&routes::CHANGE_USER, users::change)
         .serve(&routes::CHANGE_MEMBERS, membership::post_members)
         .serve(&routes::TRANSFER, membership::post_transfer)
@@ -105,13 +103,6 @@ async fn metrics(State(port): State<HttpPort>) -> Response {
 
 async fn status(State(running): State<RunningNode>, Query(query): Query<HashQuery>) -> Response {
     Json(running.status(query.hash).await).into_response()
-}
-
-/// Returns the settings that have an effect. Java's other keys are omitted, because some hold passwords.
-async fn config(State(running): State<RunningNode>) -> Response {
-    let mut cluster = running.node.table().settings().properties();
-    cluster.retain(|key, _| Settings::kind(key) == SettingKind::Replicated);
-    Json(ConfigView { node: running.shown_settings.as_ref().clone(), cluster }).into_response()
 }
 
 async fn history(State(running): State<RunningNode>, Query(query): Query<HistoryQuery>) -> Response {

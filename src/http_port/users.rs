@@ -1,33 +1,52 @@
 //! `/api/v1/users`: lists and changes the users of the RocketMQ port. Responses never contain secrets.
 
 use super::authorize::Operator;
+use super::browse::ask_all;
 use super::error::ApiError;
+use super::lists::Lookup;
 use crate::api::{Freshness, UserChangeRequest, UserView};
 use crate::node::RunningNode;
+use crate::security::access::AclMode;
 use crate::security::credentials::secrets::SecretFile;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::command::SetUser;
 use storage::limits::USER_KEY_BYTES_MAX;
-use storage::user::User;
+use storage::user::{Role, User};
 use storage::{Change, Outcome, RouteInfo};
 use tokio::time::Instant;
 
 /// Timeout for proposing a change.
 const CHANGE_TIMEOUT: Duration = Duration::from_millis(2500);
+/// How long the list waits for what the other members know.
+const USES_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub(super) async fn list(State(running): State<RunningNode>, Query(freshness): Query<Freshness>) -> Response {
-    freshness.table(&running).await.map(|table| views(&table)).into_response()
+pub(super) async fn list(
+    State(running): State<RunningNode>,
+    Query(freshness): Query<Freshness>,
+) -> Result<Json<Vec<UserView>>, ApiError> {
+    let Json(mut users) = views(&*freshness.table(&running).await?);
+    let answers = ask_all(&running, &Lookup::SecretUses {}, Instant::now() + USES_TIMEOUT).await;
+    let uses: Vec<BTreeMap<String, Vec<Option<u64>>>> =
+        answers.into_iter().filter_map(|member| serde_json::from_value(member.answer?).ok()).collect();
+    for user in &mut users {
+        let last =
+            |secret| uses.iter().filter_map(|seen| *seen.get(&user.access_key)?.get::<usize>(secret)?).max();
+        user.last_used_unix_ms = (0..user.secret_count).map(last).collect();
+    }
+    Ok(Json(users))
 }
 
 fn views(table: &RouteInfo) -> Json<Vec<UserView>> {
     let views = table.users().map(|(key, user)| UserView {
         access_key: key.to_string(),
-        role: user.role,
+        role: user.role.min(Role::Admin),
+        operator: user.role == Role::Operator,
         secret_count: user.secrets.len(),
+        last_used_unix_ms: Vec::new(),
     });
     Json(views.collect())
 }
@@ -54,8 +73,11 @@ async fn set_user(running: &RunningNode, operator: Operator, set: SetUser) -> Re
     if !deletes || done.outcome == (Outcome::Done { changed: true }) {
         Ok(())
     } else if node.table().user(&key).is_some() {
+        let table = node.table();
+        let is_closed = table.access_policy().is_some_and(|policy| policy.mode == AclMode::Enforce);
+        let open_to = if is_closed { "nobody" } else { "all" };
         conflict(format!(
-            "{key} is the last user, and without any the port is open to all: add another first, or use --force"
+            "{key} is the last user, and without any the port is open to {open_to}: add another first, or use --force"
         ))
     } else {
         // A misspelled name must not look like a successful revocation.

@@ -64,8 +64,6 @@ pub struct RunningNode {
     pub conflicts: Arc<ConflictCounters>,
     pub(crate) scans: Arc<LastScans>,
     pub(crate) lost_topics: Arc<LostTopicsMemory>,
-    /// The most recent digest of the token file, if the node serves HTTP.
-    pub(crate) tokens_digest: Arc<parking_lot::Mutex<Option<String>>>,
 }
 
 impl RunningNode {
@@ -121,10 +119,17 @@ impl RunningNode {
                 summary.alerts(|key, broker| acknowledged.leave_out(&key.code().to_string(), broker)),
             );
         }
-        let is_enforcing = self.server.access().mode() == AclMode::Enforce;
-        if is_enforcing && self.node.table().user_count() == 0 && self.node.is_current() {
-            let text = "aclMode=enforce has no effect without users. Add one with `raft-namesrv users put`";
-            alerts.push(Alert::new(&AlertKey::NoUsers, text.to_owned()));
+        let table = self.node.table();
+        let is_enforcing = self.server.access().policy(&table).mode == AclMode::Enforce;
+        if is_enforcing && table.user_count() == 0 && self.node.is_current() {
+            let effect = match table.access_policy() {
+                Some(_) => "refuses every broker and client",
+                None => "has no effect, and keeps the cluster version from rising,",
+            };
+            let text = format!(
+                "aclMode=enforce {effect} while there is no user. Add one with `raft-namesrv users put`"
+            );
+            alerts.push(Alert::new(&AlertKey::NoUsers, text));
         }
         alerts
     }

@@ -65,7 +65,8 @@ impl RunningNode {
         let guard = self.liveness.totals().guard;
         let addresses = self.addresses();
         let now = self.runtime.unix_ms();
-        let access = self.server.access();
+        let (access, has_own_policy) = (self.server.access(), table.access_policy().is_none());
+        let policy = access.policy(&table).into_owned();
         let verdict = self.readiness();
         let alerts = self.alerts();
         // After the alerts, so that a group that fails in between is not taken for acknowledged.
@@ -74,10 +75,10 @@ impl RunningNode {
             alert: alerts.iter().map(|alert| &*alert.text).collect::<Vec<_>>().join("; "),
             alerts: alerts.into_iter().map(NodeAlert::from).collect(),
             not_ready_code: verdict.as_ref().err().map(|reason| reason.code().to_owned()),
-            acl_mode: Some(access.mode()),
-            acl_mode_inherited: access.is_mode_inherited(),
-            acl_open_reads: Some(access.has_open_reads()),
-            tokens_digest: self.tokens_digest.lock().clone(),
+            acl_mode: Some(policy.mode),
+            acl_mode_inherited: access.is_inherited && has_own_policy,
+            acl_open_reads: Some(policy.open_reads),
+            write_networks: has_own_policy.then(|| policy.write_networks.to_string()),
             certificates_not_after: self.credentials.certificate_ends().collect(),
             acknowledged,
             client_address: Some(addresses.client.to_string()),

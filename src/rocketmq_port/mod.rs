@@ -32,10 +32,9 @@ pub use socket::ClientStream;
 use crate::liveness::SessionId;
 use crate::namesrv::service::{PortState, Service};
 use crate::remoting::wire::Serialization;
-use crate::security::access::{AccessRules, Inherited, KnownWriters};
+use crate::security::access::{AccessRules, KnownWriters};
 use crate::security::credentials::Current;
 use admission::Admission;
-use arc_swap::ArcSwap;
 use raft::WarnLimit;
 use registry::{CloseReason, Registry};
 use std::io;
@@ -76,8 +75,6 @@ pub struct Server {
 struct ServerContext {
     service: Arc<Service>,
     options: ServerOptions,
-    /// The rules of `options`, with what the node has inherited since.
-    access: ArcSwap<AccessRules>,
     counters: Arc<Counters>,
     admission: Admission,
     registry: Registry,
@@ -135,7 +132,6 @@ impl Server {
         let admission = Admission::new(Arc::new(options.limits.clone()), Arc::clone(&counters));
         let context = ServerContext {
             service,
-            access: ArcSwap::from_pointee(options.access.clone()),
             options,
             counters,
             admission,
@@ -163,16 +159,8 @@ impl Server {
 
     /// The access rules for this port.
     #[must_use]
-    pub fn access(&self) -> Arc<AccessRules> {
-        self.context.access.load_full()
-    }
-
-    /// Takes over what the other voters enforce, unless this node has a mode of its own.
-    pub(crate) fn inherit(&self, inherited: Inherited) {
-        let own = self.context.options.access.clone();
-        self.context
-            .access
-            .store(Arc::new(AccessRules { inherited: own.inherited.and(Some(inherited)), ..own }));
+    pub fn access(&self) -> &AccessRules {
+        &self.context.options.access
     }
 
     /// Subscribes to changes in the port's listening state.

@@ -152,7 +152,6 @@ pub(crate) async fn assemble(
         conflicts: Arc::default(),
         scans: Arc::default(),
         lost_topics: Arc::default(),
-        tokens_digest: Arc::default(),
         node,
     };
     let mut background = BackgroundTasks::of_node(&running, config, questions, outbox);
@@ -187,7 +186,7 @@ fn raft_options(config: &NodeConfig, credentials: &Credentials, peer_address: So
         batch_commands_max: config.batch_commands_max,
         state_bytes_max: config.state_bytes_max,
         known_version: config.known_version,
-        upgrade: raft::Upgrade { version_max: config.version_max },
+        upgrade: raft::Upgrade { version_max: config.version_max, access: config.server.access.own.clone() },
     }
 }
 

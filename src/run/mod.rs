@@ -11,11 +11,9 @@ mod tcp_brokers;
 
 pub(crate) use launch::Launch;
 
-use crate::config::given_settings::{News, Record};
 use crate::config::kv_file::JavaKvFile;
 use crate::config::{DIRECTORY_ID_KEY, NodeConfig};
 use crate::http_port;
-use crate::namesrv::service::Preparation;
 use crate::node::data_directory::{self, DataDirectory};
 use crate::node::{Listeners, RunError, RunningNode};
 use crate::rocketmq_port::{ClientPort, dual_stack};
@@ -143,21 +141,8 @@ async fn start(host: Host, mut config: NodeConfig, mut listeners: Listeners) -> 
     if may_import {
         kv_import::begin(&config.data).await?;
     }
-    let (earlier, edited) = match config.given_settings.take() {
-        Some(News::Edits { earlier, edited }) => (earlier, edited),
-        Some(News::FirstRecord(record)) => {
-            given_settings::store(&config.data, &record).await;
-            (record, Record::new())
-        }
-        None => Default::default(),
-    };
-    if may_import || !edited.is_empty() {
-        config.service.preparations.insert(Preparation::FirstWrites);
-    }
-    if let Some(inherited) = &mut config.server.access.inherited {
-        *inherited = acl_modes::last_inherited(&config.data).await;
-        config.service.preparations.insert(Preparation::AclMode);
-    }
+    let given = config.given_settings.take();
+    config.service.is_preparing = may_import || given.is_some();
     let consensus = ConsensusRuntime::start(host.consensus)?;
     let peers = consensus.run(async { adopt(listeners.peers).map(TcpPeers::new).map(Arc::new) }).await??;
     let network = match host.wrap_network {
@@ -181,15 +166,21 @@ async fn start(host: Host, mut config: NodeConfig, mut listeners: Listeners) -> 
     let machine = Machine { credentials, http_address, disk_free_bytes, spare_files, consensus: &consensus };
     let assembled = assemble(&config, parts, machine).await?;
     let running = &assembled.running;
-    let version = running.node.table().cluster_version();
+    let table = running.node.table();
+    if let Some((given, earlier)) = given.as_ref().zip(table.given_to(config.node_id)) {
+        given.check_edits(earlier).map_err(RunError::Refused)?;
+    }
+    let version = table.cluster_version();
     if let Some(max) = config.version_max.filter(|max| *max < version) {
         tracing::warn!(
             "clusterVersionMax={max} has no effect, because the cluster has version {version}; delete it"
         );
     }
     let mut tasks = BackgroundTasks::new(&running.node);
+    let lines = given.as_ref().map(|given| given.lines.clone()).unwrap_or_default();
+    tasks.spawn("ACL modes", acl_modes::watch(running.clone(), lines));
     tasks.spawn("host limits", host_limits::watch(running.clone(), config.data.clone()));
-    let (node, data, bootstrap) = (running.clone(), config.data.clone(), config.bootstrap.clone());
+    let (node, data) = (running.clone(), config.data.clone());
     tasks.spawn_finite("first writes", async move {
         let mut founding = None;
         if let Some(JavaKvFile { path, import: Some(import) }) = kv_file.as_deref()
@@ -199,14 +190,14 @@ async fn start(host: Host, mut config: NodeConfig, mut listeners: Listeners) -> 
         }
         let kv_path = kv_file.map(|file| file.path.clone());
         let settings = async {
-            given_settings::apply(&node, &data, earlier, edited).await;
-            node.service.end_preparation(Preparation::FirstWrites);
-            given_settings::warn_about_others(&node, &bootstrap).await;
+            match given {
+                Some(given) => given_settings::bring_in(&node, &data, given).await,
+                None => node.service.end_preparation(),
+            }
         };
         let kv = kv_path.as_deref().map(|path| kv_differences::watch(&node, path, &data, founding));
         join(settings, OptionFuture::from(kv)).await;
     });
-    tasks.spawn("ACL modes", acl_modes::watch(running.clone(), config.data.clone()));
     tasks.spawn("disk space", watches.space);
     tasks.spawn_finite("data files", watches.files);
     tasks.spawn_finite(

@@ -35,7 +35,7 @@ impl ClusterVersion {
     /// Adds the setting `divertFromFrozenMasters`, and the removal of brokers whose ports refuse connections and of
     /// static mappings that a master no longer lists.
     pub const NINTH: Self = Self(9);
-    /// Adds each rise of the version to the history.
+    /// Adds the access settings, what each member's settings say, the role `operator`, and each rise to the history.
     pub const TENTH: Self = Self(10);
     /// The highest version that this build supports.
     pub const KNOWN: Self = Self::TENTH;
@@ -94,6 +94,8 @@ pub enum Feature {
     ClosedPorts,
     /// The static mappings that a master no longer lists are dropped.
     UnlistedMappings,
+    /// The tables have the access settings, and decide what an edit of a member's settings changes.
+    OnePolicy,
 }
 
 impl Feature {
@@ -106,6 +108,7 @@ impl Feature {
                 ClusterVersion::EIGHTH
             }
             Self::ClosedPorts | Self::UnlistedMappings => ClusterVersion::NINTH,
+            Self::OnePolicy => ClusterVersion::TENTH,
         }
     }
 }

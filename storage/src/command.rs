@@ -6,7 +6,7 @@
 use crate::controller::{GroupNotes, UpdateGroup};
 use crate::directives::SetDirective;
 use crate::overrides::{SetAddressView, SetDrain};
-use crate::user::User;
+use crate::user::{Role, User};
 use crate::{ClusterVersion, Position};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -89,6 +89,10 @@ pub enum Change {
     UpdateGroupWithNotes(Box<UpdateGroup>, Box<GroupNotes>),
     /// An operator gives or withdraws a directive.
     SetDirective(Box<SetDirective>),
+    /// Changes [access settings](crate::access).
+    UpdateAccess(UpdateSettings),
+    /// A member tells which settings it was started with.
+    ReportSettings(Box<SettingsReport>),
     /// A test-only variant that needs the newest version. It must stay last.
     #[cfg(any(test, feature = "test-kit"))]
     PutKvOfTheNextVersion(PutKv),
@@ -141,6 +145,9 @@ impl Change {
             Self::PublishAddresses(_) | Self::AcknowledgeAlert(_) | Self::RetireNode(_) => {
                 ClusterVersion::SECOND
             }
+            Self::SetUser(SetUser { user: Some(User { role: Role::Operator, .. }), .. })
+            | Self::UpdateAccess(_)
+            | Self::ReportSettings(_) => ClusterVersion::TENTH,
             Self::SetUser(_) => ClusterVersion::THIRD,
             Self::RegisterBrokerWithDigest(..) => ClusterVersion::FOURTH,
             Self::UpdateGroup(_) => ClusterVersion::FIFTH,
@@ -174,6 +181,20 @@ impl Change {
             _ => 1,
         }
     }
+}
+
+/// Settings by name, as one node was given them: by its file, by variables or by flags.
+pub type Lines = BTreeMap<Name, Name>;
+
+/// The settings that a member was started with.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct SettingsReport {
+    /// The member's id.
+    pub node: u64,
+    /// A valid value is in its canonical form. Names that are no cluster setting are only stored.
+    pub lines: Lines,
+    /// The nodes that have reported, and are no longer members.
+    pub former_members: Vec<u64>,
 }
 
 /// The version of a broker's topic table. Only `state_version` is ordered; the rest is compared for equality.

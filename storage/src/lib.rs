@@ -101,6 +101,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod access;
 pub mod backup;
 mod cluster_event;
 pub mod cluster_version;

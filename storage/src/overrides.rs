@@ -87,7 +87,7 @@ pub struct Network {
 
 impl Network {
     /// Treats `::ffff:a.b.c.d`, which is how an IPv6 listener sees an IPv4 peer, as the IPv4 address.
-    fn contains(self, client: IpAddr) -> bool {
+    pub(crate) fn contains(self, client: IpAddr) -> bool {
         let equal_bits = match (self.address, client.to_canonical()) {
             (IpAddr::V4(own), IpAddr::V4(client)) => (own.to_bits() ^ client.to_bits()).leading_zeros(),
             (IpAddr::V6(own), IpAddr::V6(client)) => (own.to_bits() ^ client.to_bits()).leading_zeros(),

@@ -5,6 +5,7 @@ mod table;
 pub use table::{Form, ReplicatedSetting};
 
 use crate::ClusterVersion;
+use crate::access::{ACCESS_SETTINGS, AccessPolicy};
 use crate::command::Name;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -52,6 +53,22 @@ pub const CONTROLLER_SETTINGS: [&str; 2] = ["enableElectUncleanMaster", "notifyB
 /// Returns all settings that have an effect, sorted by name.
 pub fn replicated_settings() -> impl Iterator<Item = &'static ReplicatedSetting> {
     TABLE.iter().filter(|setting| setting.help.is_some())
+}
+
+/// Returns the default of a cluster setting, which may be an access setting.
+#[must_use]
+pub fn default_value(name: &str) -> Option<String> {
+    let of_access = || AccessPolicy::default().properties().into_iter().find(|(key, _)| *key == name);
+    ReplicatedSetting::named(name).map(|row| row.default.to_owned()).or_else(|| Some(of_access()?.1))
+}
+
+/// Returns whether a node's line has a cluster setting and a valid value. No node starts with an invalid access setting.
+#[must_use]
+pub fn is_valid(name: &str, value: &str) -> bool {
+    match ReplicatedSetting::named(name) {
+        Some(setting) => setting.form.canonical(value).is_some_and(|canonical| canonical == value),
+        None => ACCESS_SETTINGS.contains(&name),
+    }
 }
 
 impl Default for Settings {

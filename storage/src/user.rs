@@ -38,8 +38,10 @@ pub enum Role {
     Client,
     /// May also register brokers and their topics.
     Broker,
-    /// May do everything.
+    /// May do everything on the RocketMQ port.
     Admin,
+    /// May also do everything on the HTTP port.
+    Operator,
 }
 
 impl fmt::Display for Role {
@@ -48,6 +50,7 @@ impl fmt::Display for Role {
             Self::Client => "client",
             Self::Broker => "broker",
             Self::Admin => "admin",
+            Self::Operator => "operator",
         })
     }
 }
@@ -56,8 +59,9 @@ impl FromStr for Role {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let mut all = [Self::Client, Self::Broker, Self::Admin].into_iter();
-        all.find(|role| role.to_string() == text).ok_or("invalid role: expected client, broker or admin")
+        let mut all = [Self::Client, Self::Broker, Self::Admin, Self::Operator].into_iter();
+        all.find(|role| role.to_string() == text)
+            .ok_or("invalid role: expected client, broker, admin or operator")
     }
 }
 

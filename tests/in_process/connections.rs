@@ -32,7 +32,8 @@ async fn frame_may_be_split_anywhere() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn proxy_header_sets_the_peer_address_of_requests() {
     let node =
-        Node::alone_with(|config| config.server.access.trusted_proxies = "127.0.0.1".parse().unwrap()).await;
+        Node::alone_with(|config| config.server.access.trusted_proxies = "127.0.0.1/32".parse().unwrap())
+            .await;
     let mut header = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c".to_vec();
     header.extend([203, 0, 113, 7, 127, 0, 0, 1]);
     header.extend([40_000_u16, 9876].map(u16::to_be_bytes).concat());

@@ -3,9 +3,9 @@
 
 use crate::client::{Client, request};
 use crate::nodes::{self, Node, PATIENCE, simulated};
-use raft_namesrv::test_kit::access::{AclMode, signature};
+use raft_namesrv::test_kit::access::signature;
 use raft_namesrv::test_kit::wire::codes::request as code;
-use storage::command::{Change, Command, Origin, PutKv, SetUser};
+use storage::command::{Change, Command, Origin, PutKv, SetUser, UpdateSettings};
 use storage::user::{Role, Secret, User};
 use tokio::time::Instant;
 
@@ -49,8 +49,9 @@ async fn follower_reports_no_miss_while_commits_are_unapplied() {
 
 #[tokio::test(start_paused = true)]
 async fn follower_forwards_no_write_of_a_deleted_user() {
-    let nodes = simulated::cluster_with(3, |config| config.server.access.mode = AclMode::Enforce).await;
+    let nodes = simulated::cluster(3).await;
     let (leader, follower) = leader_and_follower(&nodes).await;
+    commit(leader, set_access("aclMode", "enforce")).await;
     let secret = Secret::new("a long secret");
     let put = |key| {
         let put = request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", key), ("value", "v")]);
@@ -69,4 +70,35 @@ async fn follower_forwards_no_write_of_a_deleted_user() {
     follower.hang_disk(false);
     nodes::same_revision(&nodes).await;
     assert!(leader.running.node.table().kv("n", "after").is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn follower_forwards_no_write_while_it_lacks_a_change_of_the_access_settings() {
+    for (key, value, open) in [("aclMode", "enforce", "warn"), ("writeNetworks", "192.0.2.1/32", "")] {
+        let nodes = simulated::cluster(3).await;
+        let (leader, follower) = leader_and_follower(&nodes).await;
+        let put = |key| request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", key), ("value", "v")]);
+        let has = |key| leader.running.node.table().kv("n", key).is_some();
+        let mut client = Client::connect(follower.address()).await;
+
+        follower.hang_disk(true);
+        commit(leader, set_user("first", Some(&Secret::new("a long secret")))).await;
+        commit(leader, set_access(key, value)).await;
+        let refusal = client.ask(&put("outsider")).await;
+        assert!(!has("outsider") && refusal.remark.unwrap().contains("lacks the last change"));
+
+        commit(leader, set_access(key, open)).await;
+        follower.hang_disk(false);
+        nodes::same_revision(&nodes).await;
+        client.done(&put("caught up")).await;
+        // A lag without such a change holds nothing back.
+        follower.hang_disk(true);
+        client.ask(&put("lagging")).await;
+        assert!(has("lagging"));
+        follower.hang_disk(false);
+    }
+}
+
+fn set_access(key: &str, value: &str) -> Change {
+    Change::UpdateAccess(UpdateSettings { properties: vec![(key.into(), value.into())] })
 }

@@ -29,8 +29,11 @@ test('a node that enforces its users asks for a token, and shows data only with 
     node.kill();
     await exited;
   });
-  await retry(() => run('kv', 'put', 'shop', 'key', 'made-up-value', ...at));
-  run('users', 'put', 'ops', '--role', 'admin', '--secret-from', `${DIR}/token`, '--token-file', `${DIR}/token`, ...at);
+  const asOperator = ['--token-file', `${DIR}/token`, ...at];
+  await retry(() => run('users', 'list', ...asOperator));
+  writeFileSync(`${DIR}/token`, run('users', 'put', 'ops', '--role', 'operator', ...asOperator));
+  run('kv', 'put', 'shop', 'key', 'made-up-value', ...asOperator);
+  const viewer = run('users', 'put', 'viewer', '--role', 'client', ...asOperator);
 
   await page.goto(`${origin}/#nodes`);
   await page.getByText('shows its data only with a token').waitFor();
@@ -43,7 +46,7 @@ test('a node that enforces its users asks for a token, and shows data only with 
   await enter('wrong');
   await page.getByText('does not know that token').waitFor();
   assert.doesNotMatch(await page.content(), /made-up-value/);
-  await enter(` ${token.trim()}\u200b`);
+  await enter(` ${viewer.trim()}\u200b`);
   await row(/made-up-value/);
   assert.equal(await page.getByLabel('Token').isVisible(), false);
 });

@@ -44,7 +44,7 @@ write_settings() {
 }
 
 enable_backups() {
-  docker exec a.example sh -ec "$(sed -n '/^## Scheduled backups/,/^## Upgrade/s/^\$ //p' "$repository/deploy/debian/README.md")"
+  docker exec a.example sh -ec "cd /home/operator1/raft-namesrv-*/; $(sed -n '/^## Scheduled backups/,/^## Upgrade/s/^\$ //p' "$repository/deploy/debian/README.md")"
 }
 
 # The page says to repeat the first query until the broker has registered.

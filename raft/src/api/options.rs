@@ -6,6 +6,7 @@ use core::net::SocketAddr;
 use rustls::{ClientConfig, ServerConfig};
 use std::sync::Arc;
 use std::time::Duration;
+use storage::access::AccessPolicy;
 use storage::user::Secret;
 use storage::{ClusterVersion, Command};
 
@@ -43,6 +44,9 @@ pub struct Options {
 pub struct Upgrade {
     /// The cluster rises no higher while this node is a member. The node still runs in a cluster that is higher already.
     pub version_max: Option<ClusterVersion>,
+    /// The node's own access settings. The raise to version 10 makes them the cluster's, so it waits until all members
+    /// have the same.
+    pub access: AccessPolicy,
 }
 
 impl Options {

@@ -9,8 +9,11 @@ use crate::peer::peers::Peers;
 use crate::proposals::own_entry;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::ClusterVersion;
+use storage::access::AclMode;
+use storage::cluster_version::Feature;
+use storage::command::UpdateSettings;
 use storage::deliberate_bug::Bug;
+use storage::{Change, ClusterVersion};
 use tokio::time::sleep;
 
 /// The interval is short because a new cluster starts at the oldest served version.
@@ -60,13 +63,34 @@ impl VersionRaise {
             // An unreachable member may come back running an older version.
             false => self.peers.current_info(id).map(|info| info.offered_version()),
         });
-        self.applied.table().cluster_version().raised(known).map(|to| (term, to))
+        let to = self.applied.table().cluster_version().raised(known)?;
+        (!self.brings_policy(to) || self.is_policy_the_same_afterward()).then_some((term, to))
+    }
+
+    fn brings_policy(&self, to: ClusterVersion) -> bool {
+        to.has(Feature::OnePolicy) && self.applied.table().access_policy().is_none()
+    }
+
+    /// Whether every member would admit the same requests under this node's access settings as under its own. Without
+    /// a user, a node's own `enforce` admits everyone, and the cluster's admits nobody.
+    fn is_policy_the_same_afterward(&self) -> bool {
+        let own = &self.local.options.upgrade.access;
+        let others = self.local.members.load().ids().into_iter().filter(|id| *id != self.local.id());
+        let mut others = others.map(|id| self.peers.current_info(id));
+        others.all(|info| info.map_or(Bug::RaiseWithoutAbsent.is_on(), |info| info.has_access(own)))
+            && (own.mode != AclMode::Enforce || self.applied.table().user_count() > 0)
     }
 
     /// Membership changes stay blocked until the entry is decided. A later leader that has it in its log applies it
     /// before it changes the membership.
     async fn raise(&self, term: u64, to: ClusterVersion) {
-        match own_entry::write(&self.raft, &self.monitor, term, &[own_entry::raise(&self.local, to)]).await {
+        let mut commands = vec![own_entry::raise(&self.local, to)];
+        if self.brings_policy(to) {
+            let properties = self.local.options.upgrade.access.to_update();
+            commands
+                .push(own_entry::command(&self.local, Change::UpdateAccess(UpdateSettings { properties })));
+        }
+        match own_entry::write(&self.raft, &self.monitor, term, &commands).await {
             Ok(true) => tracing::info!(
                 "cluster version raised to {to}; older builds can no longer run in this cluster"
             ),

@@ -248,6 +248,8 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
         snapshots: SnapshotRpc { local: local.clone(), snapshots, raft: raft.clone() },
         calls: CallRpc {
             local: local.clone(),
+            raft: raft.clone(),
+            applied: applied.clone(),
             proposer: proposer.clone(),
             read_barrier: read_barrier.clone(),
             transfer: transfer.clone(),

@@ -3,12 +3,15 @@
 use crate::local::LocalNode;
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::Ordering;
+use storage::access::AccessPolicy;
 use storage::{ClusterVersion, LogId, Vote};
 
 /// Capability: the node switches to TLS after the handshake.
 pub(crate) const ENCRYPTS: u64 = 2;
 /// State: the node has no leader. A vote alone does not show that, because it outlasts the leader's majority.
 const LEADERLESS: u64 = 16;
+/// The bits of [`NodeInfo::capabilities`] that have the hash.
+const ACCESS_BITS: u64 = u64::MAX << 24;
 
 /// A node's identity, capabilities and Raft state at the time of a handshake.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,8 +20,8 @@ pub(crate) struct NodeInfo {
     pub(crate) cluster_id: Option<u128>,
     pub(crate) node_id: u64,
     pub(crate) directory_id: u128,
-    /// From the lowest byte up: the flags, the [`NodeInfo::offered_version`] and the [`NodeInfo::known_version`]. The flags
-    /// 1, 4 and 8 are spent: nodes of 0.2.0 always set them.
+    /// From the lowest byte up: the flags, the [`NodeInfo::offered_version`], the [`NodeInfo::known_version`], and five
+    /// bytes of a hash of the node's access settings. The flags 1, 4 and 8 are spent: nodes of 0.2.0 always set them.
     pub(crate) capabilities: u64,
     pub(crate) vote: Option<Vote>,
     /// The last entry in the node's log.
@@ -39,6 +42,7 @@ impl NodeInfo {
             node_id: local.id(),
             directory_id: local.directory_id,
             capabilities: capabilities(local.options.offered_version(), local.options.known_version)
+                | access_hash(&local.options.upgrade.access)
                 | encrypts(local)
                 | leaderless,
             vote: log.vote,
@@ -60,6 +64,11 @@ impl NodeInfo {
         ClusterVersion(offered.max(known))
     }
 
+    /// Whether the node has these access settings of its own.
+    pub(crate) fn has_access(&self, access: &AccessPolicy) -> bool {
+        self.capabilities & ACCESS_BITS == access_hash(access)
+    }
+
     /// The leader that the node follows or is, if that has a majority.
     pub(crate) fn leader(&self) -> Option<u64> {
         self.vote.filter(|vote| vote.committed && self.capabilities & LEADERLESS == 0).map(|vote| vote.node)
@@ -69,6 +78,11 @@ impl NodeInfo {
     pub(crate) fn is_too_old(&self) -> bool {
         self.known_version() < ClusterVersion::OLDEST_SERVED
     }
+}
+
+fn access_hash(access: &AccessPolicy) -> u64 {
+    let text = access.properties().map(|(_, value)| value).join(" ");
+    twox_hash::XxHash3_64::oneshot(text.as_bytes()) & ACCESS_BITS
 }
 
 fn encrypts(local: &LocalNode) -> u64 {

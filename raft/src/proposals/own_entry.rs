@@ -15,8 +15,12 @@ use storage::{Change, ClusterVersion, Command};
 
 /// Returns the command with which this node raises the cluster version.
 pub(crate) fn raise(local: &LocalNode, to: ClusterVersion) -> Command {
-    let origin = Origin { node: local.id(), peer: "".into(), unix_ms: local.runtime.unix_ms() };
-    Command { origin, change: Change::RaiseClusterVersion(to) }
+    command(local, Change::RaiseClusterVersion(to))
+}
+
+/// Returns a command of this node.
+pub(crate) fn command(local: &LocalNode, change: Change) -> Command {
+    Command { origin: Origin { node: local.id(), peer: "".into(), unix_ms: local.runtime.unix_ms() }, change }
 }
 
 /// Writes one entry in `term`, and waits until it is applied. Returns `false` if the leadership ends first. The next

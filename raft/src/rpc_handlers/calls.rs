@@ -1,6 +1,9 @@
 //! Handlers for the call channel.
 
 use super::wrong_channel;
+use crate::api::NodeId;
+use crate::consensus::applied_state::AppliedStatePublisher;
+use crate::consensus::raft::{Raft, matched};
 use crate::health::state_check::StateCheck;
 use crate::local::LocalNode;
 use crate::membership::addresses::AddressProof;
@@ -16,11 +19,17 @@ use crate::proposals::read_barrier::ReadBarrier;
 use crate::proposals::wire;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
+
+/// How long a forwarded write waits for its node to receive a change of the access settings.
+const POLICY_WAIT: Duration = Duration::from_secs(1);
+const POLICY_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Handles forwarded commands, read barriers, membership changes, bootstrap and state checks.
 pub(crate) struct CallRpc {
     pub(crate) local: Arc<LocalNode>,
+    pub(crate) raft: Raft,
+    pub(crate) applied: Arc<AppliedStatePublisher>,
     pub(crate) proposer: Arc<Proposer>,
     pub(crate) read_barrier: Arc<ReadBarrier>,
     pub(crate) transfer: Arc<LeadershipTransfer>,
@@ -48,7 +57,14 @@ impl CallRpc {
         }
         match request {
             Request::ProposeEncoded { origin, change, time_left_ms } => {
-                self.propose(deadline(time_left_ms), EncodedCommand::decode(origin, change).await).await
+                let deadline = deadline(time_left_ms);
+                if !origin.peer.is_empty() && !self.has_access_policy(from.node_id).await {
+                    return Reply::Refused(format!(
+                        "node {} lacks the last change of the access settings; use another node until it has caught up",
+                        from.node_id
+                    ));
+                }
+                self.propose(deadline, EncodedCommand::decode(origin, change).await).await
             }
             Request::ReadIndex { time_left_ms } => {
                 let outcome = self.read_barrier.read_index(deadline(time_left_ms)).await;
@@ -81,6 +97,22 @@ impl CallRpc {
         let is_new =
             self.local.members.load().contact(self.local.id()).is_none() && !self.local.members.is_removed();
         self.local.directory.cluster_id().is_none_or(|id| is_new && caller.cluster_id == Some(id))
+    }
+
+    /// A node judges its clients by its own tables. One that lags would keep admitting what the cluster refuses.
+    async fn has_access_policy(&self, node: NodeId) -> bool {
+        let needed = self.applied.table().access_version().index;
+        // Only the leader has a list, and no other node takes the write anyway.
+        let lacks =
+            || matched(&self.raft).iter().any(|(id, at)| *id == node && at.map_or(0, |at| at.index) < needed);
+        let until = Instant::now() + POLICY_WAIT;
+        while needed > 0 && lacks() {
+            if Instant::now() >= until {
+                return false;
+            }
+            sleep(POLICY_POLL_INTERVAL).await;
+        }
+        true
     }
 
     async fn propose(&self, deadline: Instant, encoded: Result<EncodedCommand, String>) -> Reply {

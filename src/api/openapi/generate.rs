@@ -24,7 +24,7 @@ impl Document {
         let mut errors = vec![("default", "Error")];
         if *access == Access::Token {
             operation["security"] = json!([{"token": []}]);
-            errors.push(("401", "Unauthorized"));
+            errors.extend([("401", "Unauthorized"), ("403", "Forbidden")]);
         }
         if method == Method::POST {
             operation["requestBody"] =

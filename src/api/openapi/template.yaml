@@ -6,12 +6,12 @@ info:
   summary: Health, state and operations of a replicated nameserver for Apache RocketMQ
   description: |
     Every node serves this API. Routes, KV entries, cluster settings, broker drains and address views are changed
-    through the RocketMQ port, not over HTTP.
+    through the RocketMQ port, not over HTTP. The three settings about access are the exception.
 
     New fields may be added to any response, and new values to any `x-extensible-enum`. Every GET route also
     accepts HEAD.
 
-    With `aclMode=enforce`, a user and no `aclOpenReads`, every route under `/api/v1/` but `status`, `cluster`,
+    With `aclMode=enforce` and no `aclOpenReads`, every route under `/api/v1/` but `status`, `cluster`,
     `controller` and `openapi.json` answers 401 without a token or a user's signature. On a loopback port, so does every
     route of `/api/v1` under a foreign host name without a token.
 
@@ -144,6 +144,14 @@ paths:
       summary: The cluster settings with their defaults, and the node settings that request code 319 shows
       responses:
         "200": {description: The settings}
+    post:
+      operationId: setAccessSetting
+      tags: [users]
+      summary: Change `aclMode`, `aclOpenReads` or `writeNetworks` for the whole cluster
+      responses:
+        "200": {description: The setting as it is stored}
+        "409": {$ref: "#/components/responses/Failed"}
+        "503": {$ref: "#/components/responses/Unavailable"}
 
   /api/v1/config:
     get:
@@ -424,7 +432,9 @@ components:
     token:
       type: http
       scheme: bearer
-      description: A token from `raft-namesrv token`. With `httpTrustLoopback=true`, programs on the node's host need none.
+      description: >-
+        A user's `NAME:SECRET`, or a token from `raft-namesrv token`. An operation that lists this scheme needs the role
+        `operator`. With `httpTrustLoopback=true`, programs on the node's host need none.
 
   headers:
     Stale:
@@ -452,6 +462,9 @@ components:
       description: The request needs a valid token
       headers:
         www-authenticate: {schema: {type: string, const: Bearer}}
+      content: {text/plain: {schema: {type: string}}}
+    Forbidden:
+      description: The token's user lacks the role `operator`, or the port needs TLS
       content: {text/plain: {schema: {type: string}}}
     Failed:
       description: The operation failed, or its outcome is unknown

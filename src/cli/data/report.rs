@@ -38,6 +38,9 @@ impl Report {
         self.add("addressViews", table.address_views().len());
         self.add("controlledGroups", table.controlled_groups().count());
         self.add("changedSettings", Value::from_iter(settings));
+        if let Some(policy) = table.access_policy() {
+            self.add("accessSettings", Value::from_iter(policy.properties()));
+        }
         self.add("historyRecords", table.history().len());
     }
 

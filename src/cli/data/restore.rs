@@ -25,8 +25,12 @@ pub(crate) struct Args {
 /// # Errors
 /// Fails if the backup is invalid, or the directory is not empty or not writable.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    let (head, table) = backup::open(&args.file)?;
+    let (head, mut table) = backup::open(&args.file)?;
     let mut report = backup::describe(&args.file, &head, &table);
+    table.forget_given_settings();
+    if table.access_policy().is_some() {
+        report.note("The access settings above stay in effect, unless the node's own settings are stricter.");
+    }
     let cluster = args.new.plan(head.cluster_id, table, args.member.clone(), &mut report)?;
     args.new.write(&LockedDirectory::empty(&args.new.data)?, cluster, &mut report)?;
     report.print(args.new.json)

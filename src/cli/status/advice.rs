@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 const VOTERS_MIN: usize = 3;
 
 pub(super) fn of(cluster: &ClusterView) -> Vec<String> {
-    promotions(cluster).chain(held_version(cluster)).chain(different_tokens(cluster)).collect()
+    promotions(cluster).chain(held_version(cluster)).collect()
 }
 
 fn promotions(cluster: &ClusterView) -> impl Iterator<Item = String> {
@@ -33,22 +33,5 @@ fn held_version(cluster: &ClusterView) -> impl Iterator<Item = String> {
             }
         };
         format!("clusterVersionMax={max} at node {} {effect}", ids.join(", "))
-    })
-}
-
-fn different_tokens(cluster: &ClusterView) -> Option<String> {
-    let mut nodes = BTreeMap::<_, Vec<_>>::new();
-    for status in cluster.nodes.iter().flat_map(|node| &node.status) {
-        if let Some(digest) = &status.tokens_digest {
-            nodes.entry(digest).or_default().push(status.node_id.to_string());
-        }
-    }
-    let mut sets: Vec<String> = nodes.values().map(|ids| format!("node {}", ids.join(", "))).collect();
-    sets.sort();
-    (sets.len() > 1).then(|| {
-        format!(
-            "the nodes accept different tokens ({}), so a command may be refused at one of them; give all the same token file",
-            sets.join("; ")
-        )
     })
 }

@@ -156,22 +156,22 @@ pub(super) const SECURITY: &[Setting] = &[
     Setting::text(
         Group::Access,
         "aclMode",
-        |c| Slot::Choice(&mut c.node.server.access.mode),
+        |c| Slot::Choice(&mut c.node.server.access.own.mode),
         "off, warn or enforce",
-        "once users exist: allow, record or reject requests that lack a valid signature or the required role; if not set, enforce while most other voters have that",
+        "a cluster setting: allow, record or reject requests that lack a valid signature or the required role",
     ),
     Setting::switch(
         Group::Access,
         "aclOpenReads",
-        |c| Slot::Switch(&mut c.node.server.access.open_reads),
-        "requests that the client role allows need no signature",
+        |c| Slot::Switch(&mut c.node.server.access.own.open_reads),
+        "a cluster setting: requests that the client role allows need no signature",
     ),
     Setting::text(
         Group::Access,
         "writeNetworks",
-        |c| Slot::Networks(&mut c.node.server.access.write_networks),
+        |c| Slot::Networks(&mut c.node.server.access.own.write_networks),
         "10.0.0.0/8,…",
-        "writes and heartbeats from other addresses are rejected; empty: allow all",
+        "a cluster setting: writes and heartbeats from other addresses are rejected; empty: allow all",
     ),
     Setting::text(
         Group::Access,
@@ -185,7 +185,7 @@ pub(super) const SECURITY: &[Setting] = &[
         "httpTokenFile",
         |c| Slot::File(&mut c.node.credentials.http_token_file),
         "a file",
-        "hashes of the tokens that allow changes over HTTP; empty: http-tokens in the data directory",
+        "hashes of this node's own tokens, which may do all that an operator may over HTTP; empty: http-tokens in the data directory",
     ),
     Setting::switch(
         Group::Access,

@@ -23,6 +23,8 @@ There are three kinds of settings:
 - **Settings of the cluster** are replicated, so all nodes have the same value. A new cluster takes them from the file.
   `raft-namesrv settings` shows them, and `raft-namesrv settings set KEY VALUE` or `mqadmin updateNamesrvConfig` (code 318)
   changes them. So does [an edit of the file](configuration.md#editing-a-cluster-setting), once a node restarts with it.
+  The [access settings](security.md#the-access-settings) `aclMode`, `aclOpenReads` and `writeNetworks` are among them, but code 318 refuses
+  those three. They are listed with the other settings about access.
 - **Keys of Java without effect** are accepted, so that Java's own file works unchanged. One warning at startup lists them.
 
 Every setting has an environment variable: `RAFT_NAMESRV_` and the key in upper snake case, with `_` for a dot. For example,

@@ -102,7 +102,7 @@ function askForToken() {
   outage = undefined;
   const isAgain = !part('sign-in').hidden && token.value;
   update(part('problem'), notice('warn', isAgain ? 'This node does not know that token.' : 'This node shows its data only with a token.',
-    ' To create one, run raft-namesrv token on its host.'));
+    ' Enter NAME:SECRET of any user. To create one that can only read, run raft-namesrv users put NAME --role client.'));
   update(part('view'));
   part('sign-in').hidden = false;
   token.focus();

@@ -7,6 +7,7 @@ use crate::util::printable::{Keep, printable};
 use raft::WarnLimit;
 use std::collections::BTreeMap;
 use storage::RouteInfo;
+use storage::access::ACCESS_SETTINGS;
 use storage::command::{Change, Name, UpdateSettings};
 use storage::settings::{SettingKind, Settings};
 
@@ -96,6 +97,9 @@ pub fn update(properties: Vec<(Name, Name)>, node: &NodeSettings) -> Plan<'stati
     if properties.iter().any(|(key, _)| node.is_black_listed(key)) {
         return Plan::Reply(Reply::refused(NO_PERMISSION, remarks::BLACK_LISTED));
     }
+    if let Some((key, _)) = properties.iter().find(|(key, _)| ACCESS_SETTINGS.contains(&&**key)) {
+        return Plan::Reply(Reply::refused(NO_PERMISSION, only_by_command(key)));
+    }
     let (of_node, properties): (Vec<_>, Vec<_>) =
         properties.into_iter().partition(|(key, _)| node.shown.contains_key(key));
     if let Some((key, _)) = properties.iter().find(|(_, value)| value.contains(char::is_control)) {
@@ -119,6 +123,13 @@ pub fn update(properties: Vec<(Name, Name)>, node: &NodeSettings) -> Plan<'stati
     }
     let shape = ignored.map_or(ReplyShape::Plain, ReplyShape::Remark);
     Plan::Propose(Change::UpdateSettings(UpdateSettings { properties }), shape)
+}
+
+/// Says why an access setting is refused here.
+pub(crate) fn only_by_command(key: &str) -> String {
+    format!(
+        "{key} controls access, so only `raft-namesrv settings set {key} VALUE` with the role operator changes it"
+    )
 }
 
 /// Truncates a key and makes it safe to print on a terminal.
@@ -150,7 +161,7 @@ fn ignored(of_node: &[(Name, Name)], others: &[(Name, Name)]) -> Option<String> 
 #[must_use]
 pub fn get(table: &RouteInfo, node: &NodeSettings) -> Reply {
     let mut all: BTreeMap<&str, &str> = BTreeMap::new();
-    let replicated = table.settings().properties();
+    let replicated = table.setting_values();
     all.extend(replicated.iter().map(|(key, text)| (*key, text.as_str())));
     all.extend(node.shown.iter().map(|(key, text)| (&**key, &**text)));
     Reply::with_body(properties::write(all))

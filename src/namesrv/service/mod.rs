@@ -27,7 +27,7 @@ mod tally;
 
 pub use adoption::Adoption;
 pub(crate) use forwarding::{Forwarding, Lookup, NO_SOURCE, Upstream};
-pub(crate) use readiness::{Conditions, LeftBehind, NotReady, Preparation};
+pub(crate) use readiness::{Conditions, LeftBehind, NotReady};
 pub use readiness::{PortState, ReadinessOptions, Ready};
 pub use registration::RegistrationCounters;
 pub(crate) use sender::Source;
@@ -54,7 +54,6 @@ use reader::{DelayedRead, Reader};
 use readiness::ReadGate;
 use registration::{Arrival, Registrar};
 use sender::Sender;
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -88,8 +87,8 @@ pub struct ServiceOptions {
     pub adopting: bool,
     /// Whether the node had no log and no snapshot at its start.
     pub starts_empty: bool,
-    /// What must end before the node first serves.
-    pub(crate) preparations: BTreeSet<Preparation>,
+    /// The node serves only after [`Service::end_preparation`].
+    pub(crate) is_preparing: bool,
     /// The size of the route cache in bytes.
     pub route_cache_bytes: usize,
     /// Memory limits shared by all client connections.
@@ -112,7 +111,7 @@ impl ServiceOptions {
             readiness: ReadinessOptions::default(),
             adopting: false,
             starts_empty: false,
-            preparations: BTreeSet::new(),
+            is_preparing: false,
             route_cache_bytes: 64 << 20,
             budgets: BudgetLimits::default(),
             registration: RegistrationLimits::default(),
@@ -170,7 +169,7 @@ impl Service {
         options: ServiceOptions,
     ) -> Self {
         let gate = Arc::new(ReadGate::default());
-        gate.doubts.send_modify(|doubts| doubts.preparations.clone_from(&options.preparations));
+        gate.doubts.send_modify(|doubts| doubts.is_preparing = options.is_preparing);
         let audit = Arc::new(AuditLog::new(Arc::clone(&runtime)));
         let controller =
             Arc::new(Controller::new(node.clone(), options.node_id, liveness.clone(), Arc::clone(&runtime)));
@@ -254,8 +253,8 @@ impl Service {
         readiness::decide(&state, &doubts, conditions, &self.options.readiness, Instant::now())
     }
 
-    pub(crate) fn end_preparation(&self, preparation: Preparation) {
-        self.gate.doubts.send_modify(|doubts| _ = doubts.preparations.remove(&preparation));
+    pub(crate) fn end_preparation(&self) {
+        self.gate.doubts.send_modify(|doubts| doubts.is_preparing = false);
     }
 
     /// Takes the proof that the other nodes have gone on without this one, or its end.

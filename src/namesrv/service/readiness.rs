@@ -4,7 +4,6 @@
 
 use raft::util::RunningClock;
 use raft::{Lag, Member, Node, NodeId, NodeState, Phase, Superseded};
-use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -36,16 +35,9 @@ impl Default for ReadinessOptions {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Doubts {
     pub(super) left_behind: Option<LeftBehind>,
-    pub(super) preparations: BTreeSet<Preparation>,
-}
-
-/// Something that a starting node does before it serves. It needs a leader, so a node without one does not wait.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Preparation {
-    /// It proposes what its files add to the cluster.
-    FirstWrites,
-    /// It has no `aclMode`, and asks for those of the other voters.
-    AclMode,
+    /// A starting node first proposes what its files add to the cluster. That needs a leader, so a node without one does
+    /// not wait.
+    pub(super) is_preparing: bool,
 }
 
 /// Proof that a majority has gone on without this node.
@@ -85,7 +77,7 @@ pub(crate) enum NotReady {
     CatchingUp { revision: u64, leader: NodeId, lag: Lag },
     OldVersion { version: ClusterVersion, leader: Option<NodeId> },
     TooStale,
-    Preparing(Preparation),
+    Preparing,
     // Hits may be served, but another node is more up to date.
     Lagging(Lag),
     DiskFull(Lag),
@@ -145,8 +137,8 @@ pub(super) fn decide(
     if let Some(proof) = doubts.left_behind.as_ref().filter(|_| state.leader.is_none()) {
         return Err(NotReady::LeftBehind(proof.clone()));
     }
-    if let Some(preparation) = doubts.preparations.first().filter(|_| state.leader.is_some()) {
-        return Err(NotReady::Preparing(*preparation));
+    if doubts.is_preparing && state.leader.is_some() {
+        return Err(NotReady::Preparing);
     }
     if lag.disk_full {
         return Err(NotReady::DiskFull(lag.clone()));
@@ -251,9 +243,9 @@ impl ReadGate {
             let verdict = decide(&state, &doubts, &Conditions::default(), options, Instant::now());
             let ready = Ready::of(&verdict, state.leader.is_some());
             let port = PortState::of(ready, state.leader.is_some() || doubts.left_behind.is_some());
-            if ready != Ready::No && !doubts.preparations.is_empty() {
+            if ready != Ready::No && doubts.is_preparing {
                 // A node that serves without a leader must not pause when it finds one.
-                self.doubts.send_modify(|doubts| doubts.preparations.clear());
+                self.doubts.send_modify(|doubts| doubts.is_preparing = false);
             }
             self.may_read.store(ready != Ready::No, Ordering::Relaxed);
             self.ready.send_if_modified(|now| std::mem::replace(now, ready) != ready);
@@ -275,7 +267,7 @@ impl NotReady {
             Self::Removed => "removed",
             Self::Stopping => "stopping",
             Self::NoLeader { .. } => "no-leader",
-            Self::CatchingUp { .. } | Self::Preparing(_) => "catching-up",
+            Self::CatchingUp { .. } | Self::Preparing => "catching-up",
             Self::OldVersion { .. } => "old-cluster-version",
             Self::TooStale => "too-stale",
             Self::Lagging(_) => "lagging",
@@ -316,10 +308,7 @@ impl fmt::Display for NotReady {
                 "catching up: at revision {revision}, while the leader, node {leader}, has committed {}",
                 revision + lag.entries
             ),
-            Self::Preparing(Preparation::FirstWrites) => {
-                f.write_str("adding the contents of its files to the cluster")
-            }
-            Self::Preparing(Preparation::AclMode) => f.write_str("asking the other voters for their aclMode"),
+            Self::Preparing => f.write_str("adding the contents of its files to the cluster"),
             Self::OldVersion { version, leader } => {
                 let oldest = ClusterVersion::OLDEST_SERVED;
                 write!(

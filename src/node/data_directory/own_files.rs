@@ -19,9 +19,9 @@ pub(crate) const KV_PENDING_FILE: &str = "java-kv-pending";
 /// The name of that file afterward. It then has the SHA-256 of the last entries of Java's file that agreed with the
 /// tables, or a word if none did. An empty file stands for what Java's file had at the time of its modification.
 pub(crate) const KV_IMPORTED_FILE: &str = "java-kv-imported";
-/// The cluster settings that the node was last given; see [`crate::config::given_settings`].
+/// Below cluster version 10, the cluster settings that the node was last given; see [`crate::config::given_settings`].
 pub(crate) const GIVEN_SETTINGS_FILE: &str = "given-settings";
-/// What the node enforces because the other voters do.
+/// Below cluster version 10, what the node has enforced under 0.2.0 because the other voters did.
 pub(crate) const INHERITED_ACL_FILE: &str = "inherited-acl";
 /// A node's files beside those of the storage.
 const NOTES: [&str; 5] =

@@ -18,7 +18,7 @@ impl<S: ClientStream> Connection<S> {
         let Some(transport) = begun else { return Ok(()) };
         self.apply_proxy_header();
         let options = &self.context.options;
-        self.stream.inbound.is_writer = self.context.access.load().expects_writes(
+        self.stream.inbound.is_writer = options.access.expects_writes(
             self.peer.ip(),
             &self.context.writers,
             &self.context.service.table(),

@@ -14,7 +14,9 @@ use crate::rocketmq_port::response_times::ResponseRun;
 use crate::rocketmq_port::shedding::Usage;
 use crate::rocketmq_port::socket::ClientStream;
 use crate::rocketmq_port::worker::{self, AuditedChange, RequestContext, Task};
-use crate::security::access::{AclMode, AuditedRequest, Checked, Denial, Verdict, writes};
+use crate::security::access::{
+    AclMode, AuditedRequest, Checked, Denial, NEEDED_ROLE_FIELD, Verdict, role_for, writes,
+};
 use std::sync::Arc;
 use storage::RouteInfo;
 use storage::command::Name;
@@ -121,7 +123,9 @@ impl<S: ClientStream> Connection<S> {
         command: &RemotingCommand,
         table: &'t RouteInfo,
     ) -> Result<Option<&'t Name>, Reply> {
-        let Checked { user, objection } = self.context.access.load().check(command, self.peer.ip(), table);
+        let Checked { user, objection } = self.context.options.access.check(command, self.peer.ip(), table);
+        let user =
+            user.inspect(|proof| self.context.service.audit.note_use(*proof, table)).map(|proof| proof.name);
         let Some((verdict, denial)) = objection else {
             if user.is_some() && writes(command.code) {
                 self.stream.inbound.is_writer = true;
@@ -129,7 +133,7 @@ impl<S: ClientStream> Connection<S> {
             }
             return Ok(user);
         };
-        // Commands probe for the HTTP port with any role. Otherwise `route` and `why --refused` would add a record
+        // Commands probe for the HTTP port even without a user. Otherwise `route` and `why --refused` would add a record
         // each time they run.
         let has_bad_credentials = matches!(denial, Denial::WrongSignature | Denial::UnknownUser(_));
         if !asks_only_for_addresses(command) || has_bad_credentials {
@@ -140,9 +144,11 @@ impl<S: ClientStream> Connection<S> {
             return Ok(user);
         }
         let refusal = Reply::refused(result::NO_PERMISSION, denial.remark());
+        let with_role = |refusal: Reply| refusal.with(NEEDED_ROLE_FIELD, &role_for(command).to_string());
         Err(match denial {
-            Denial::Unsigned => refusal.with(REPLY_FIELD, ErrorCode::SignatureRequired.as_str()),
-            _ => refusal,
+            Denial::Unsigned => with_role(refusal.with(REPLY_FIELD, ErrorCode::SignatureRequired.as_str())),
+            Denial::WrongSignature | Denial::UnknownUser(_) => with_role(refusal),
+            Denial::InsufficientRole { .. } | Denial::NotInWriteNetworks { .. } => refusal,
         })
     }
 
@@ -172,7 +178,7 @@ impl<S: ClientStream> Connection<S> {
         let audited = AuditedChange::of(&self.context.service.audit, &command, &session.peer, user);
         let span = logs_requests().then(|| enter_span(&session, &command));
         let is_member_query = worker::is_member_query(&command);
-        let enforces_users = self.context.access.load().mode() == AclMode::Enforce;
+        let enforces_users = self.context.options.access.policy(table).mode == AclMode::Enforce;
         let frame_revision = self.frame_revision;
         let is_oneway = command.is_oneway();
         let endpoint = self.endpoint_for(code);

@@ -1,137 +1,113 @@
-//! Compares this node's `aclMode` with those of the other members, because one node that admits an unsigned change admits
-//! it for all. A node without a mode of its own enforces while most other voters do, and any difference raises an alert.
+//! Raises the alert `acl-modes` while the cluster admits more than a node's settings say.
 
 use crate::api::StatusView;
-use crate::namesrv::service::Preparation;
+use crate::config::given_settings::COMPARED_KEYS;
 use crate::node::RunningNode;
-use crate::node::data_directory::{INHERITED_ACL_FILE, replace_file};
-use crate::security::access::{AclMode, Inherited};
-use raft::util::{join_all, on_thread};
-use raft::{AlertKey, NodeId, Phase};
-use serde_json::json;
+use crate::security::access::{AccessPolicy, AclMode};
+use crate::util::text::shell_word;
+use raft::util::join_all;
+use raft::{AlertKey, NodeId};
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use storage::RouteInfo;
+use storage::access::{ACCESS_SETTINGS, MODE_KEY, NETWORKS_KEY, OPEN_READS_KEY};
+use storage::command::Lines;
+use tokio::time::{Instant, sleep};
 
 const INTERVAL: Duration = Duration::from_secs(2);
-/// The HTTP port serves the tables of a node that is still catching up.
-const INTERVAL_AT_START: Duration = Duration::from_millis(250);
 /// The timeout for a member's status, beyond its round trip.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Returns what the node had inherited when it last ran, which holds until it hears the others.
-pub(in crate::run) async fn last_inherited(data: &Path) -> Inherited {
-    let path = data.join(INHERITED_ACL_FILE);
-    let read = move || serde_json::from_slice(&std::fs::read(path).ok()?).ok();
-    on_thread(read).await.ok().flatten().unwrap_or_default()
-}
-
-/// Runs until the task is dropped.
-pub(in crate::run) async fn watch(running: RunningNode, data: PathBuf) {
-    let mut others = Others::default();
-    let mut states = running.node.state();
+/// Runs until the task is dropped. `lines` are this node's settings.
+pub(in crate::run) async fn watch(running: RunningNode, lines: Lines) {
     loop {
-        let has_recovered = states.borrow().phase == Phase::Recovered;
-        if running.node.table().user_count() > 0 {
-            compare(&running, &mut others, &data).await;
+        sleep(INTERVAL).await;
+        if !running.node.is_current() {
+            continue;
         }
-        if has_recovered {
-            running.service.end_preparation(Preparation::AclMode);
-            sleep(INTERVAL).await;
-        } else {
-            drop(timeout(INTERVAL_AT_START, states.wait_for(|state| state.phase == Phase::Recovered)).await);
+        let table = running.node.table();
+        let problems = match table.access_policy() {
+            Some(_) => {
+                let policy = running.server.access().policy(&table);
+                ignored_lines(&running, &lines, &policy).chain(unequal_nodes(&running, &table)).collect()
+            }
+            None => Vec::from_iter(unequal_policies(&running).await),
+        };
+        if !problems.is_empty() {
+            running.node.raise_alert(AlertKey::AclModes, problems.join(". "));
         }
     }
 }
 
-async fn compare(running: &RunningNode, others: &mut Others, data: &Path) {
+/// Names the lines of this node that would close something.
+fn ignored_lines(
+    running: &RunningNode,
+    lines: &Lines,
+    policy: &AccessPolicy,
+) -> impl Iterator<Item = String> {
+    let (id, own) = (running.node.status().node_id, AccessPolicy::default().updated(lines));
+    let mode = (own.mode == AclMode::Enforce && policy.mode != own.mode)
+        .then(|| (MODE_KEY, own.mode.as_str().to_owned()));
+    let networks = (policy.write_networks.is_empty() && !own.write_networks.is_empty())
+        .then(|| (NETWORKS_KEY, own.write_networks.to_string()));
+    mode.into_iter().chain(networks).map(move |(key, value)| {
+        format!(
+            "the settings of node {id} have {key}={value}, but the cluster does not. Run `raft-namesrv settings set {key} {}`, \
+             or delete the line and restart that node",
+            shell_word(&value)
+        )
+    })
+}
+
+fn unequal_nodes(running: &RunningNode, table: &RouteInfo) -> Option<String> {
+    let ids = running.node.status().members.into_iter().map(|known| known.member.id);
+    let given = ids.filter_map(|id| Some((id, table.given_to(id)?.clone()))).collect();
+    let listed = differences(&COMPARED_KEYS, &given)?;
+    Some(format!("the nodes have {listed}, and what one node admits reaches all. Give them the same value"))
+}
+
+/// Compares the access settings of the nodes, while each has its own.
+async fn unequal_policies(running: &RunningNode) -> Option<String> {
     let status = running.node.status();
-    let members = || status.members.iter().filter(|known| known.member.id != status.node_id);
+    let others = status.members.iter().map(|known| known.member.id).filter(|id| *id != status.node_id);
     let ask =
         |id| running.status_of(id, false, Instant::now() + running.node.round_trip(id) + STATUS_TIMEOUT);
-    let heard: Vec<StatusView> =
-        join_all(members().map(|known| ask(known.member.id))).await.into_iter().flatten().collect();
-    let voters: Vec<NodeId> = members().filter(|known| known.voter).map(|known| known.member.id).collect();
-    let before = running.server.access().inherited;
-    let inherited = others.review(&voters, heard.iter().map(|other| (other.node_id, asked_for_by(other))));
-    if let Some((before, now)) = before.zip(inherited).filter(|(before, now)| before != now) {
-        running.server.inherit(now);
-        if let Err(error) = replace_file(data, INHERITED_ACL_FILE, json!(now).to_string().into_bytes()).await
-        {
-            tracing::warn!(%error, "cannot write {INHERITED_ACL_FILE} in the data directory; set aclMode on this node");
+    let heard = join_all(others.map(ask)).await.into_iter().flatten();
+    let mut all: BTreeMap<_, _> = heard.map(|other| (other.node_id, access_of(&other))).collect();
+    all.insert(status.node_id, running.server.access().own.to_update().into_iter().collect());
+    let listed = differences(&ACCESS_SETTINGS, &all)?;
+    let policies = all.values().map(|lines| AccessPolicy::default().updated(lines));
+    let strictest = policies.fold(AccessPolicy::default(), |so_far, next| so_far.closed_by(&next));
+    Some(format!(
+        "the nodes have {listed}. What one node admits reaches all, and the cluster version cannot rise. Give all nodes \
+         the same lines, such as {}, and restart one at a time",
+        strictest.properties().map(|(key, value)| format!("`{key}={value}`")).join(", ")
+    ))
+}
+
+/// A node of 0.2.0 does not tell its networks.
+fn access_of(status: &StatusView) -> Lines {
+    let all = [
+        (MODE_KEY, status.acl_mode.map(|mode| mode.as_str().to_owned())),
+        (OPEN_READS_KEY, status.acl_open_reads.map(|open| open.to_string())),
+        (NETWORKS_KEY, status.write_networks.clone()),
+    ];
+    all.into_iter().filter_map(|(key, value)| Some((key.into(), value?.into()))).collect()
+}
+
+/// Lists the values of each of these keys that the nodes do not agree on.
+fn differences(keys: &[&str], nodes: &BTreeMap<NodeId, Lines>) -> Option<String> {
+    let mut listed = Vec::new();
+    for key in keys {
+        let mut by_value = BTreeMap::<_, Vec<_>>::new();
+        for (id, value) in nodes.iter().filter_map(|(id, lines)| Some((id, lines.get(*key)?))) {
+            by_value.entry(value).or_default().push(id.to_string());
         }
-        if now == Inherited::Nothing {
-            tracing::warn!("most other voters no longer have aclMode=enforce, so this node only warns again");
-        } else if before == Inherited::Nothing {
-            tracing::warn!(
-                "most other voters have aclMode=enforce, so this node enforces too; set aclMode on it"
+        if by_value.len() > 1 {
+            listed.extend(
+                by_value.iter().map(|(value, ids)| format!("`{key}={value}` at node {}", ids.join(", "))),
             );
         }
     }
-    let mut modes = BTreeMap::from([(status.node_id, running.server.access().mode())]);
-    modes.extend(heard.iter().filter_map(|other| Some((other.node_id, other.acl_mode?))));
-    if modes.values().any(|mode| *mode != modes[&status.node_id]) {
-        let listed: Vec<_> =
-            modes.iter().map(|(id, mode)| format!("{} at node {id}", mode.as_str())).collect();
-        let text = format!(
-            "aclMode is {}, and what one node admits reaches all. Give the nodes the same aclMode",
-            listed.join(", ")
-        );
-        running.node.raise_alert(AlertKey::AclModes, text);
-    }
-}
-
-/// Returns what a member's own settings enforce. What it has inherited does not count, or it could never end.
-fn asked_for_by(member: &StatusView) -> Inherited {
-    match (member.acl_mode, member.acl_mode_inherited, member.acl_open_reads) {
-        (Some(AclMode::Enforce), false, Some(false)) => Inherited::Everything,
-        (Some(AclMode::Enforce), false, _) => Inherited::Changes,
-        _ => Inherited::Nothing,
-    }
-}
-
-/// The last answer of each other voter.
-#[derive(Default)]
-struct Others(BTreeMap<NodeId, Inherited>);
-
-impl Others {
-    /// Returns the most that a majority enforces, or `None` if no voter has answered. The majority is of those that
-    /// answer now, or of all that ever did, so that the failure of a node opens nothing.
-    fn review(
-        &mut self,
-        voters: &[NodeId],
-        heard: impl Iterator<Item = (NodeId, Inherited)>,
-    ) -> Option<Inherited> {
-        let heard: BTreeMap<_, _> = heard.filter(|(id, _)| voters.contains(id)).collect();
-        self.0.retain(|id, _| voters.contains(id));
-        self.0.extend(&heard);
-        let of_majority = |answers: &BTreeMap<NodeId, Inherited>| {
-            let mut sorted: Vec<_> = answers.values().copied().collect();
-            sorted.sort_unstable();
-            sorted.get(sorted.len().checked_sub(1)? / 2).copied()
-        };
-        of_majority(&heard).max(of_majority(&self.0))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use Inherited::{Changes, Everything, Nothing};
-
-    #[test]
-    fn majority_of_the_other_voters_decides_and_a_failure_opens_nothing() {
-        let mut others = Others::default();
-        let mut review =
-            |voters: &[NodeId], heard: &[(NodeId, Inherited)]| others.review(voters, heard.iter().copied());
-        assert_eq!(review(&[2, 3], &[]), None);
-        assert_eq!(review(&[2, 3], &[(9, Everything)]), None, "a learner counted");
-        assert_eq!(review(&[2, 3], &[(2, Everything), (3, Nothing)]), Some(Nothing));
-        assert_eq!(review(&[2, 3], &[(2, Everything), (3, Changes)]), Some(Changes));
-        assert_eq!(review(&[2, 3, 4], &[(2, Everything), (3, Everything), (4, Nothing)]), Some(Everything));
-        assert_eq!(review(&[2, 3, 4], &[(4, Nothing)]), Some(Everything));
-        assert_eq!(review(&[2, 3, 4], &[]), Some(Everything));
-        assert_eq!(review(&[2, 4], &[(4, Nothing)]), Some(Nothing));
-    }
+    (!listed.is_empty()).then(|| listed.join("; "))
 }

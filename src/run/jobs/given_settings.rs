@@ -1,128 +1,104 @@
-//! Brings the cluster settings that were edited since a node's last start into the cluster, and warns about the others
-//! that differ from the cluster's.
+//! Reports the cluster settings that this node was given, and logs what became of them.
 
-use crate::config::given_settings::Record;
+use super::recorded_settings;
+use crate::config::given_settings::{GivenSettings, News};
 use crate::config::upstream::ENVIRONMENT_KEY;
-use crate::namesrv::service::{Preparation, Ready};
+use crate::namesrv::service::Ready;
 use crate::node::RunningNode;
-use crate::node::data_directory::{GIVEN_SETTINGS_FILE, replace_file};
 use crate::util::text::shell_word;
+use futures_util::future::join;
+use raft::Phase;
 use std::path::Path;
 use std::time::Duration;
-use storage::Command;
-use storage::command::{Change, Name, UpdateSettings};
-use storage::settings::Settings;
-use tokio::time::{Instant, sleep};
+use storage::command::{Change, Lines, SettingsReport};
+use storage::settings::{default_value, is_valid};
+use storage::{ClusterVersion, RouteInfo};
+use tokio::time::timeout;
 
-const TIMEOUT: Duration = Duration::from_secs(5);
-const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// How long a new node expects the cluster version to rise. A new cluster's does at once, unless a member prevents it.
+const RISE_WAIT: Duration = Duration::from_secs(1);
 
-/// Replaces the record. A failure does not stop the node, which must also start on a full disk.
-pub(in crate::run) async fn store(data: &Path, record: &Record) {
-    let content = serde_json::to_vec(record).unwrap_or_default();
-    if let Err(error) = replace_file(data, GIVEN_SETTINGS_FILE, content).await {
-        tracing::warn!(
-            %error,
-            "cannot write {GIVEN_SETTINGS_FILE} in the data directory; after the next start, check `raft-namesrv settings`"
-        );
+/// Runs until the tables have this node's settings. The node serves once they have, or cannot take them for now.
+pub(in crate::run) async fn bring_in(running: &RunningNode, data: &Path, given: GivenSettings) {
+    let GivenSettings { lines, news, .. } = given;
+    let status = running.node.status();
+    let is_reported = || running.node.table().given_to(status.node_id) == Some(&lines);
+    let has_policy = || running.node.table().access_policy().is_some();
+    let mut states = running.node.state();
+    if !is_reported() {
+        let may_rise = matches!(news, News::FirstRecord(_)) && status.known_version >= ClusterVersion::TENTH;
+        if running.node.table().given_to(status.node_id).is_none() {
+            recorded_settings::apply(running, data, news).await;
+        }
+        drop(states.wait_for(|state| state.phase == Phase::Recovered).await);
+        if may_rise {
+            drop(timeout(RISE_WAIT, states.wait_for(|_| has_policy())).await);
+        }
+        if has_policy() {
+            report(running, &lines).await;
+        }
     }
-}
-
-/// Proposes the `edited` settings until the cluster has them all. The node serves after the first attempt.
-pub(in crate::run) async fn apply(
-    running: &RunningNode,
-    data: &Path,
-    mut record: Record,
-    mut edited: Record,
-) {
-    let mut last_failure = String::new();
-    while !edited.is_empty() {
+    running.service.end_preparation();
+    let make_sure = async {
+        drop(states.wait_for(|_| has_policy()).await);
+        // A report of an earlier process may have been committed since.
         running.catch_up().await;
-        let (count, mut failure) = (edited.len(), String::new());
-        for (key, value) in edited.clone() {
-            match propose(running, &key, &value).await {
-                Ok(()) => record.extend(edited.remove_entry(&key)),
-                Err(why) => failure = format!("the edited setting {key}={value} is not in effect yet: {why}"),
+        report(running, &lines).await;
+        recorded_settings::delete_files(data).await;
+    };
+    join(make_sure, warn_about_ignored(running, &lines)).await;
+}
+
+async fn report(running: &RunningNode, lines: &Lines) {
+    let before = running.node.table();
+    let status = running.node.status();
+    let earlier = before.given_to(status.node_id);
+    if earlier == Some(lines) {
+        return;
+    }
+    let is_former = |id: &u64| status.members.iter().all(|known| known.member.id != *id);
+    let former_members = before.given_settings().map(|(id, _)| id).filter(is_former).collect();
+    let report = SettingsReport { node: status.node_id, lines: lines.clone(), former_members };
+    recorded_settings::commit(running, Change::ReportSettings(Box::new(report))).await;
+    if let Some(earlier) = earlier {
+        log_effects(earlier, lines, &before, &running.node.table());
+    }
+}
+
+fn log_effects(earlier: &Lines, lines: &Lines, before: &RouteInfo, after: &RouteInfo) {
+    for ((key, old), new) in before.setting_values().into_iter().zip(after.setting_values().into_values()) {
+        let default = default_value(key).unwrap_or_default();
+        match lines.get(key) {
+            line if line == earlier.get(key) => {}
+            Some(_) if old != new => recorded_settings::log_edit(key, &new, &old),
+            None if old != new => {
+                tracing::info!("no member's settings have {key} anymore, so it is {new} again")
             }
-        }
-        if edited.len() < count {
-            store(data, &record).await;
-        }
-        running.service.end_preparation(Preparation::FirstWrites);
-        if !failure.is_empty() {
-            if failure != last_failure {
-                tracing::warn!("{failure}");
-            }
-            last_failure = failure;
-            sleep(RETRY_DELAY).await;
+            None if new != default => tracing::warn!(
+                "{key} is gone from this node's settings, but the cluster keeps {new}; `raft-namesrv settings set {key} {}` \
+                 returns to the default",
+                shell_word(&default)
+            ),
+            _ => {}
         }
     }
 }
 
-async fn propose(running: &RunningNode, key: &str, value: &str) -> Result<(), String> {
-    let properties = vec![(Name::from(key), Name::from(value))];
-    let table = running.node.table();
-    let Some((_, before, _)) = table.settings().updated(&properties).1.pop() else { return Ok(()) };
-    let version = Settings::default().updated(&properties).0.needs_version();
-    if version > table.cluster_version() {
-        return Err(format!("it needs cluster version {version}; upgrade all nodes"));
-    }
-    let change = Change::UpdateSettings(UpdateSettings { properties });
-    running
-        .commit(Name::default(), change, Instant::now() + TIMEOUT)
-        .await
-        .map_err(|error| error.to_string())?;
-    tracing::info!(
-        "{key}={value} was edited since the last start, and replaces {before} for the whole cluster"
-    );
-    running.catch_up().await;
-    Ok(())
-}
-
-/// Waits until this node is ready, then logs a warning for each setting that differs from the cluster's. A
-/// node of a new cluster becomes ready only after applying the bootstrap commands, so it logs none.
-pub(in crate::run) async fn warn_about_others(running: &RunningNode, bootstrap: &[Command]) {
+/// Waits until this node is ready, then logs a warning for each setting that differs from the cluster's.
+async fn warn_about_ignored(running: &RunningNode, lines: &Lines) {
     if running.service.ready().wait_for(|ready| *ready == Ready::Yes).await.is_err() {
         return;
     }
-    for (name, replicated, in_file) in differences(&running.node.table(), bootstrap) {
-        tracing::warn!(
-            "{name}={in_file} in the settings file is ignored: the cluster has {replicated}, and this node knows of no \
-             edit of that line; `raft-namesrv settings set {name} {}` changes it for all nodes",
-            shell_word(&in_file)
-        );
-    }
-}
-
-/// The settings that differ: name, the cluster's value, the file's value.
-fn differences(table: &storage::RouteInfo, bootstrap: &[Command]) -> Vec<(Name, Name, Name)> {
-    let updates = bootstrap.iter().filter_map(|command| match &command.change {
-        Change::UpdateSettings(update) => Some(update),
-        _ => None,
-    });
-    let all = updates.flat_map(|update| table.settings().updated(&update.properties).1);
-    // `productEnvName` needs no warning, because each node uses the value in its own file.
-    all.filter(|(name, ..)| name != ENVIRONMENT_KEY).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use storage::command::Origin;
-    use storage::{LogId, RouteInfo};
-
-    fn settings(pairs: &[(&str, &str)]) -> Command {
-        let properties = pairs.iter().map(|(key, text)| (Name::from(*key), Name::from(*text))).collect();
-        Command { origin: Origin::default(), change: Change::UpdateSettings(UpdateSettings { properties }) }
-    }
-
-    #[test]
-    fn only_settings_that_differ_from_the_cluster_are_listed() {
-        let mut table = RouteInfo::default();
-        table.apply_entry(LogId { term: 1, index: 1 }, &[settings(&[("enableTopicList", "false")])]);
-        let file =
-            [settings(&[("enableTopicList", "true"), ("orderMessageEnable", "FALSE"), ("noSuchKey", "1")])];
-        let found = differences(&table, &file);
-        assert_eq!(found, [(Name::from("enableTopicList"), Name::from("false"), Name::from("true"))]);
+    for (key, value) in running.node.table().setting_values() {
+        // Each node uses the `productEnvName` in its own file, and an invalid value has had its warning.
+        let is_usable = |line: &str| key != ENVIRONMENT_KEY && is_valid(key, line);
+        if let Some(line) = lines.get(key).filter(|line| **line != value && is_usable(line)) {
+            tracing::warn!(
+                "{key}={line} in the settings file is ignored: the cluster has {}, and knows of no later edit of that line; \
+                 `raft-namesrv settings set {key} {}` changes it for all nodes",
+                shell_word(&value),
+                shell_word(line)
+            );
+        }
     }
 }

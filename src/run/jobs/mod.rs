@@ -11,4 +11,5 @@ pub(super) mod kv_import;
 pub(super) mod left_behind;
 pub(super) mod pod;
 pub(super) mod publication;
+mod recorded_settings;
 pub(super) mod sole_sessions;

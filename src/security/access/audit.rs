@@ -4,8 +4,8 @@
 //! log rate limits for changes and for reads, so that a flood of unauthenticated reads cannot hide a change
 //! or an attempted one.
 
-use super::is_change;
 use super::signature::ACCESS_KEY;
+use super::{Proof, SecretUses, is_change};
 use crate::limits::AUDIT_RECORDS_MAX;
 use crate::remoting::wire::RemotingCommand;
 use parking_lot::{Mutex, MutexGuard};
@@ -13,15 +13,17 @@ use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
+use storage::RouteInfo;
 use storage::command::Name;
 use storage::runtime::Runtime;
 use tokio::time::Instant;
 
 /// Maximum length of a text field in a record.
 const TEXT_BYTES_MAX: usize = 200;
-/// Maximum log lines per ring in each [`LINES_INTERVAL`].
-const LINES_MAX: u32 = 100;
-const LINES_INTERVAL: Duration = Duration::from_secs(10);
+/// Maximum log lines per ring in an interval.
+const LINES_MAX: (u32, Duration) = (100, Duration::from_secs(10));
+/// The same for all unsigned requests that `aclMode=warn` admits, which every client sends until it has a user.
+const UNSIGNED_LINES_MAX: (u32, Duration) = (1, Duration::from_secs(60));
 /// The header fields that identify a request's subject. KV and setting values are deliberately excluded.
 const SUBJECT_FIELDS: [&str; 7] = ["operation", "mode", "subject", "topic", "brokerName", "namespace", "key"];
 
@@ -75,7 +77,8 @@ impl AuditedRequest {
     /// Describes a request on the RocketMQ port. An unverified access key gets a `?` suffix, which no real
     /// key has.
     pub(crate) fn of(command: &RemotingCommand, peer: &Name, user: Option<&Name>) -> Self {
-        let claimed = || command.field(ACCESS_KEY).map(|key| format!("{}?", shortened(key)));
+        let claimed =
+            || command.field(ACCESS_KEY).filter(|key| !key.is_empty()).map(|key| claimed_name(key) + "?");
         let about: Vec<_> =
             SUBJECT_FIELDS.iter().filter_map(|key| command.field(key)).map(shortened).collect();
         Self {
@@ -127,6 +130,8 @@ pub struct AuditQuery {
 /// This node's audit records since startup.
 pub struct AuditLog {
     rings: [[Mutex<Ring>; 2]; 3],
+    unsigned_lines: Mutex<LineCount>,
+    pub(crate) secret_uses: SecretUses,
     runtime: Arc<dyn Runtime>,
 }
 
@@ -134,17 +139,22 @@ pub struct AuditLog {
 struct Ring {
     records: VecDeque<RequestRecord>,
     total: u64,
+    lines: LineCount,
+}
+
+#[derive(Default)]
+struct LineCount {
     /// The end of the current interval, and the lines logged in it.
     lines: Option<(Instant, u32)>,
     held_back: u64,
 }
 
-impl Ring {
+impl LineCount {
     /// If a line may be logged, returns how many were suppressed since the last one.
-    fn allow_line(&mut self, now: Instant) -> Option<u64> {
+    fn allow(&mut self, now: Instant, (max, interval): (u32, Duration)) -> Option<u64> {
         self.lines.take_if(|(end, _)| now >= *end);
-        let (_, lines) = self.lines.get_or_insert((now + LINES_INTERVAL, 0));
-        if *lines == LINES_MAX {
+        let (_, lines) = self.lines.get_or_insert((now + interval, 0));
+        if *lines == max {
             self.held_back += 1;
             return None;
         }
@@ -155,7 +165,17 @@ impl Ring {
 
 impl AuditLog {
     pub(crate) fn new(runtime: Arc<dyn Runtime>) -> Self {
-        Self { rings: Default::default(), runtime }
+        Self {
+            rings: Default::default(),
+            unsigned_lines: Mutex::default(),
+            secret_uses: SecretUses::default(),
+            runtime,
+        }
+    }
+
+    /// Notes that a user has just proven a secret.
+    pub(crate) fn note_use(&self, proof: Proof<'_>, table: &RouteInfo) {
+        self.secret_uses.note(proof, table, self.runtime.unix_ms());
     }
 
     pub(crate) fn record(&self, request: AuditedRequest, verdict: Verdict, result: i32, remark: &str) {
@@ -163,7 +183,13 @@ impl AuditLog {
         let unix_ms = self.runtime.unix_ms();
         let remark = shortened(remark);
         let mut ring = self.ring(verdict, is_read);
-        match (ring.allow_line(Instant::now()), verdict) {
+        let held_back = match verdict {
+            Verdict::WouldBeRefused if user.is_empty() => {
+                self.unsigned_lines.lock().allow(Instant::now(), UNSIGNED_LINES_MAX)
+            }
+            _ => ring.lines.allow(Instant::now(), LINES_MAX),
+        };
+        match (held_back, verdict) {
             (None, _) => {}
             (Some(held_back), Verdict::Allowed) => {
                 tracing::info!(user, %peer, %code, about, result, remark, held_back, "audit: allowed");
@@ -205,8 +231,13 @@ impl AuditLog {
     }
 }
 
+/// Returns an unproven access key for display. What follows a colon may be the secret of a token.
+pub(super) fn claimed_name(key: &str) -> String {
+    key.split_once(':').map_or_else(|| shortened(key), |(name, _)| shortened(name) + ":…")
+}
+
 /// Truncates a peer-controlled string.
-pub(super) fn shortened(text: &str) -> String {
+fn shortened(text: &str) -> String {
     let (start, rest) = text.split_at(text.floor_char_boundary(TEXT_BYTES_MAX));
     [start, if rest.is_empty() { "" } else { "…" }].concat()
 }
@@ -227,9 +258,9 @@ mod tests {
         assert_eq!((refused.len(), log.total(Verdict::Refused)), (AUDIT_RECORDS_MAX, 3_000));
         assert!(serde_json::to_vec(&refused).unwrap().len() < 1 << 20);
         assert_eq!(log.records(&AuditQuery::default())[0].user, "ops");
-        assert_eq!(log.ring(Verdict::Allowed, false).allow_line(Instant::now()), Some(0));
+        assert_eq!(log.ring(Verdict::Allowed, false).lines.allow(Instant::now(), LINES_MAX), Some(0));
         assert_eq!(
-            log.ring(Verdict::Refused, false).allow_line(Instant::now() + LINES_INTERVAL),
+            log.ring(Verdict::Refused, false).lines.allow(Instant::now() + LINES_MAX.1, LINES_MAX),
             Some(2_900)
         );
     }

@@ -3,6 +3,7 @@
 //! Like RocketMQ's signature, it has no timestamp, so an eavesdropper can repeat that read. Its hash differs from
 //! RocketMQ's, so neither is valid on the other port.
 
+use super::Proof;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
@@ -17,13 +18,12 @@ pub(crate) fn sign(path: &str, access_key: &str, secret: &Secret) -> String {
     format!("{access_key}:{}", signature.unwrap_or_default())
 }
 
-/// Returns whether a user of `table` has signed `path`. Compares in constant time.
-pub(crate) fn verify(path: &str, header: &[u8], table: &RouteInfo) -> bool {
-    let parts = str::from_utf8(header).ok().and_then(|header| header.rsplit_once(':'));
-    let found = parts.and_then(|(key, sent)| Some((table.user(key)?.1, BASE64_STANDARD.decode(sent).ok()?)));
-    found.is_some_and(|(user, sent)| {
-        user.secrets.iter().filter_map(|secret| mac(path, secret)).any(|mac| mac.verify_slice(&sent).is_ok())
-    })
+/// Returns the user of `table` who has signed `path`. Compares in constant time.
+pub(crate) fn verify<'t>(path: &str, header: &[u8], table: &'t RouteInfo) -> Option<Proof<'t>> {
+    let (name, sent) = str::from_utf8(header).ok()?.rsplit_once(':')?;
+    let sent = BASE64_STANDARD.decode(sent).ok()?;
+    Proof::find(table, name, |secret| mac(path, secret).is_some_and(|mac| mac.verify_slice(&sent).is_ok()))
+        .ok()
 }
 
 fn mac(path: &str, secret: &Secret) -> Option<Hmac<Sha256>> {

@@ -1,35 +1,42 @@
 //! Access control for the RocketMQ port, and the audit log.
 //!
 //! [`AccessRules::check`] is a pure function of the peer's address ([`Networks`]), the request's
-//! [`signature`], and the users in the tables.
+//! [`signature`], and the users and access settings in the tables.
 //! [`AuditLog`] keeps this node's records, including those for the HTTP port.
 
 mod audit;
 mod broker_keys;
 pub(crate) mod http_signature;
 mod networks;
+mod secret_uses;
 pub mod signature;
 mod writers;
 
 pub(crate) use audit::AuditedRequest;
 pub use audit::{AuditLog, AuditQuery, RequestRecord, Verdict};
 pub(crate) use broker_keys::BrokerKeys;
-pub use networks::Networks;
+pub(crate) use networks::parse_networks;
+pub(crate) use secret_uses::SecretUses;
+pub use storage::access::{AccessPolicy, AclMode, Networks};
 pub(crate) use writers::KnownWriters;
 
-use crate::remoting::protocol::is_designated_election;
+use crate::remoting::protocol::{asks_only_for_addresses, is_designated_election};
 use crate::remoting::request_kinds::{Effect, RequestKind};
 use crate::remoting::wire::RemotingCommand;
-use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 use std::net::IpAddr;
 use storage::RouteInfo;
 use storage::command::Name;
-use storage::user::Role;
+use storage::limits::USER_KEY_BYTES_MAX;
+use storage::user::{Role, Secret};
+use subtle::ConstantTimeEq;
 
 /// RocketMQ's remark for a request without a signature.
 const UNSIGNED: &str = "username cannot be null.";
 /// RocketMQ's remark for a wrong signature.
 const WRONG_SIGNATURE: &str = "check signature failed.";
+/// The field of a refusal that names the role which a valid signature would need. The remark is RocketMQ's.
+pub(crate) const NEEDED_ROLE_FIELD: &str = "__NEEDED_ROLE";
 
 /// Why a request is not authorized. `Display` is for operators.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -64,99 +71,81 @@ pub(crate) fn explained(remark: &str) -> String {
     known.map_or_else(|| remark.to_owned(), |denial| denial.to_string())
 }
 
-/// How to treat a request without a valid signature or the required role, once users exist.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "cli", derive(clap::ValueEnum))]
-#[serde(rename_all = "lowercase")]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
-pub enum AclMode {
-    /// Nothing is checked.
-    Off,
-    /// The request is audited but still executed. The default, so that adding the first user does not lock
-    /// brokers out.
-    #[default]
-    Warn,
-    /// The request is refused.
-    Enforce,
-}
-
-impl AclMode {
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Self::Off => "off",
-            Self::Warn => "warn",
-            Self::Enforce => "enforce",
-        }
-    }
-}
-
-/// What a node without an `aclMode` of its own enforces because the other voters do.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Inherited {
-    /// They do not enforce.
-    #[default]
-    Nothing,
-    /// They enforce with `aclOpenReads`.
-    Changes,
-    /// They also refuse unsigned reads.
-    Everything,
-}
-
 /// A node's access settings for the RocketMQ port.
 #[derive(Debug, Clone, Default)]
 pub struct AccessRules {
-    /// `aclMode`.
-    pub mode: AclMode,
-    /// `None` if `mode` was given, and not left at its default.
-    pub inherited: Option<Inherited>,
-    /// `aclOpenReads`: requests that need only the `client` role are allowed without a user.
-    pub open_reads: bool,
-    /// `writeNetworks`. An empty list allows every address.
-    pub write_networks: Networks,
+    /// The values in this node's settings. See [`Self::policy`] for those in effect.
+    pub own: AccessPolicy,
+    /// Whether `own` has what the node took over from other voters under 0.2.0.
+    pub is_inherited: bool,
     /// `trustedProxies`.
     pub trusted_proxies: Networks,
+}
+
+/// A user who has proven to know one of its secrets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Proof<'t> {
+    pub(crate) name: &'t Name,
+    pub(crate) role: Role,
+    secret: &'t Secret,
+}
+
+impl<'t> Proof<'t> {
+    /// Succeeds if a user has this name, and a secret that `is_proven`.
+    fn find(table: &'t RouteInfo, name: &str, is_proven: impl Fn(&Secret) -> bool) -> Result<Self, Denial> {
+        let (name, user) = table.user(name).ok_or_else(|| Denial::UnknownUser(audit::claimed_name(name)))?;
+        let secret = user.secrets.iter().find(|secret| is_proven(secret)).ok_or(Denial::WrongSignature)?;
+        Ok(Self { name, role: user.role, secret })
+    }
+
+    fn of_request(command: &RemotingCommand, table: &'t RouteInfo) -> Result<Self, Denial> {
+        let name =
+            command.field(signature::ACCESS_KEY).filter(|key| !key.is_empty()).ok_or(Denial::Unsigned)?;
+        Self::find(table, name, |secret| signature::verify(command, secret))
+    }
+
+    /// Checks a token of the form `NAME:SECRET`, in which both may contain colons. Compares in constant time.
+    pub(crate) fn of_token(token: &str, table: &'t RouteInfo) -> Option<Self> {
+        let colons = token.match_indices(':').take_while(|(at, _)| *at <= USER_KEY_BYTES_MAX);
+        colons.map(|(at, _)| (&token[..at], &token.as_bytes()[at + 1..])).find_map(|(name, sent)| {
+            Self::find(table, name, |secret| secret.expose().ct_eq(sent).into()).ok()
+        })
+    }
 }
 
 /// The result of an access check.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Checked<'t> {
     /// The user who signed the request.
-    pub(crate) user: Option<&'t Name>,
+    pub(crate) user: Option<Proof<'t>>,
     /// [`Verdict::Refused`] or [`Verdict::WouldBeRefused`], with the reason.
     pub(crate) objection: Option<(Verdict, Denial)>,
 }
 
 impl AccessRules {
-    /// The mode in effect.
-    pub(crate) fn mode(&self) -> AclMode {
-        if self.is_mode_inherited() { AclMode::Enforce } else { self.mode }
-    }
-
-    pub(crate) fn is_mode_inherited(&self) -> bool {
-        self.inherited > Some(Inherited::Nothing)
-    }
-
-    pub(crate) fn has_open_reads(&self) -> bool {
-        self.open_reads || self.inherited == Some(Inherited::Changes)
+    /// The values in effect: the cluster's, or below cluster version 10, this node's own.
+    pub(crate) fn policy<'a>(&'a self, table: &'a RouteInfo) -> Cow<'a, AccessPolicy> {
+        match table.access_policy() {
+            None => Cow::Borrowed(&self.own),
+            // After a restore, the node's first report will do the same.
+            Some(policy) if table.given_settings().len() == 0 => Cow::Owned(policy.closed_by(&self.own)),
+            Some(policy) => Cow::Borrowed(policy),
+        }
     }
 
     /// Whether even a lookup needs a signature.
     pub(crate) fn refuses_unsigned_reads(&self, table: &RouteInfo) -> bool {
-        self.mode() == AclMode::Enforce && !self.has_open_reads() && table.user_count() > 0
-    }
-
-    /// Whether signatures are checked.
-    fn checks_users(&self, table: &RouteInfo) -> bool {
-        self.mode() != AclMode::Off && table.user_count() > 0
+        let policy = self.policy(table);
+        verdict_on_strangers(&policy, table) == Verdict::Refused && !policy.open_reads
     }
 
     /// Whether a new connection is presumed to have write access before it has sent anything.
     pub(crate) fn expects_writes(&self, peer: IpAddr, known: &KnownWriters, table: &RouteInfo) -> bool {
-        if self.write_networks.is_empty() {
-            self.mode() != AclMode::Enforce || table.user_count() == 0 || known.contains(peer)
+        let policy = self.policy(table);
+        if policy.write_networks.is_empty() {
+            verdict_on_strangers(&policy, table) != Verdict::Refused || known.contains(peer)
         } else {
-            self.write_networks.contains(peer)
+            policy.write_networks.contains(peer)
         }
     }
 
@@ -167,34 +156,48 @@ impl AccessRules {
         peer: IpAddr,
         table: &'t RouteInfo,
     ) -> Checked<'t> {
-        let code = command.code;
-        let needed = if is_designated_election(command) { Role::Admin } else { RequestKind::of(code).role };
-        if writes(code) && !self.write_networks.is_empty() && !self.write_networks.contains(peer) {
+        let (code, needed, policy) = (command.code, role_for(command), self.policy(table));
+        if writes(code) && !policy.write_networks.is_empty() && !policy.write_networks.contains(peer) {
             let denial = Denial::NotInWriteNetworks { peer, code };
             return Checked { user: None, objection: Some((Verdict::Refused, denial)) };
         }
-        if !self.checks_users(table) || (needed == Role::Client && self.has_open_reads()) {
+        let is_unused = policy.mode == AclMode::Warn && table.user_count() == 0;
+        if is_unused || policy.mode == AclMode::Off || (needed == Role::Client && policy.open_reads) {
             return Checked::default();
         }
-        let (user, denial) = match authenticate(command, table) {
-            Ok((user, role)) if role >= needed => return Checked { user: Some(user), objection: None },
-            Ok((user, _)) => (Some(user), Denial::InsufficientRole { user: user.clone(), code, needed }),
+        let (user, denial) = match Proof::of_request(command, table) {
+            Ok(user) if user.role >= needed => return Checked { user: Some(user), objection: None },
+            Ok(user) => (Some(user), Denial::InsufficientRole { user: user.name.clone(), code, needed }),
             Err(denial) => (None, denial),
         };
-        let verdict =
-            if self.mode() == AclMode::Enforce { Verdict::Refused } else { Verdict::WouldBeRefused };
-        Checked { user, objection: Some((verdict, denial)) }
+        let verdict = verdict_on_strangers(&policy, table);
+        Checked { user, objection: (verdict != Verdict::Allowed).then_some((verdict, denial)) }
     }
 }
 
-fn authenticate<'t>(command: &RemotingCommand, table: &'t RouteInfo) -> Result<(&'t Name, Role), Denial> {
-    let key = command.field(signature::ACCESS_KEY).filter(|key| !key.is_empty()).ok_or(Denial::Unsigned)?;
-    let (name, user) =
-        table.user(key).ok_or_else(|| Denial::UnknownUser(audit::shortened(key).to_string()))?;
-    if !user.secrets.iter().any(|secret| signature::verify(command, secret)) {
-        return Err(Denial::WrongSignature);
+/// What becomes of a request without a valid signature or the required role.
+fn verdict_on_strangers(policy: &AccessPolicy, table: &RouteInfo) -> Verdict {
+    match policy.mode {
+        // Below cluster version 10, a node admits what one of 0.2.0 beside it does.
+        AclMode::Enforce if table.access_policy().is_some() || table.user_count() > 0 => Verdict::Refused,
+        // An operator is needed for the HTTP port, and is no sign that brokers should sign.
+        AclMode::Warn if table.users().any(|(_, user)| user.role != Role::Operator) => {
+            Verdict::WouldBeRefused
+        }
+        _ => Verdict::Allowed,
     }
-    Ok((name, user.role))
+}
+
+/// The lowest role that may send this request.
+pub(crate) fn role_for(command: &RemotingCommand) -> Role {
+    if is_designated_election(command) {
+        Role::Admin
+    } else if asks_only_for_addresses(command) {
+        // Every user's commands must find the HTTP port.
+        Role::Client
+    } else {
+        RequestKind::of(command.code).role
+    }
 }
 
 /// A heartbeat counts as writing: it keeps a broker in the routes.

@@ -35,6 +35,20 @@ pub(crate) struct SecretFile {
 impl SecretFile {
     /// Parses a secret file. `source` identifies it in messages.
     pub(crate) fn parse(source: &str, bytes: &[u8]) -> Result<Self, String> {
+        Self::parse_with(source, bytes, Label::of)
+    }
+
+    /// Parses a file with a token, in which `NAME:SECRET` is no label.
+    pub(crate) fn parse_token(source: &str, bytes: &[u8]) -> Result<Self, String> {
+        let is_of_user = |line: &str| line.contains(':') && !line.contains(text::is_blank);
+        Self::parse_with(source, bytes, |line| Label::of(line).filter(|_| !is_of_user(line)))
+    }
+
+    fn parse_with(
+        source: &str,
+        bytes: &[u8],
+        label_of: impl Fn(&str) -> Option<Label>,
+    ) -> Result<Self, String> {
         let mut lines = text::lines(source, bytes).map_err(with_advice)?;
         lines.retain(|line| !line.trimmed().is_empty());
         if lines.iter().any(is_yaml_entry) {
@@ -64,7 +78,7 @@ impl SecretFile {
                 warn("the only line looks like a comment, but is used as the secret; check the file");
             } else if is_yaml_entry(line) || text.starts_with("peerSecret=") {
                 warn("the whole line is used as the secret; remove the key, or write `secretKey: VALUE`");
-            } else if let Some(label) = Label::of(text) {
+            } else if let Some(label) = label_of(text) {
                 warn("the whole line is used as a secret; if it is a label, remove it or start it with #");
                 if label == Label::Certain && lines.len() > 1 {
                     file.label_line.get_or_insert(line.number);

@@ -5,12 +5,10 @@
 use super::files;
 use crate::util::text;
 use sha2::{Digest, Sha256};
-use std::collections::BTreeSet;
 use subtle::ConstantTimeEq;
 
 /// Shorter tokens are never accepted, so that accidentally hashing an empty variable does not open the port.
 const TOKEN_BYTES_MIN: usize = 16;
-const DIGEST_DIGITS: usize = 4;
 const WRITABLE_BY_OTHERS: u32 = 0o022;
 
 /// Hashes a token into the form stored in the file.
@@ -19,7 +17,6 @@ pub(crate) fn hash(token: &str) -> String {
 }
 
 /// The `(hash, name)` pairs from a token file.
-#[derive(Default)]
 pub(crate) struct Tokens(Vec<(String, String)>);
 
 impl Tokens {
@@ -42,12 +39,6 @@ impl Tokens {
             )),
         });
         parsed.collect::<Result<_, _>>().map(Self)
-    }
-
-    /// Returns a digest that is equal for files that accept the same tokens. It is too short to confirm a guess.
-    pub(crate) fn digest(&self) -> String {
-        let hashes: BTreeSet<&str> = self.0.iter().map(|(hash, _)| &**hash).collect();
-        hash(&String::from_iter(hashes)).chars().take(DIGEST_DIGITS).collect()
     }
 
     /// Returns the name of `token` if it is valid.

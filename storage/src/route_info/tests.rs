@@ -6,6 +6,7 @@ mod controller;
 mod difference;
 mod effort;
 mod faults;
+mod given_settings;
 pub(super) mod golden;
 mod growth;
 mod history;

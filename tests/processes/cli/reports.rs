@@ -109,7 +109,7 @@ fn status_advises_a_promotion_and_equal_tokens() {
     let members = format!("1={own},2={peers}");
     let first = Node::start(&dir.path().join("1"), &[&["--peer-listen", &own], STABLE].concat());
     let flags = ["--node-id", "2", "--peer-listen", &peers, "--members", &members];
-    let second = Node::start_unready(&dir.path().join("2"), &[&flags[..], STABLE].concat());
+    let _second = Node::start_unready(&dir.path().join("2"), &[&flags[..], STABLE].concat());
     let advises = |wanted: &[&str]| {
         until(&format!("status advises {wanted:?}"), || {
             let Value::Array(advice) = healthy(&first)["advice"].take() else { panic!("no advice") };
@@ -121,9 +121,5 @@ fn status_advises_a_promotion_and_equal_tokens() {
     until_exits(0, &format!("members add 2={peers} -n {}", first.at()));
     advises(&["members promote 2"]);
     until_exits(0, &format!("members promote 2 -n {}", first.at()));
-    let [tokens, copy] = [&first, &second].map(|node| node.data().join("http-tokens"));
-    stdout_of(&["token", "ops", "--add-to", tokens.to_str().unwrap()]);
-    advises(&["different tokens (node 1; node 2)"]);
-    std::fs::copy(tokens, copy).unwrap();
     advises(&[]);
 }

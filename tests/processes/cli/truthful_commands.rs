@@ -188,7 +188,9 @@ fn alert_string_has_every_alert() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &["-DaclMode=enforce"]);
     until("the string has the alert about missing users", || {
-        crate::process::status(&node)["alert"].as_str().is_some_and(|alert| alert.contains("without users"))
+        crate::process::status(&node)["alert"]
+            .as_str()
+            .is_some_and(|alert| alert.contains("there is no user"))
     });
 }
 

@@ -12,7 +12,7 @@ use std::path::Path;
 fn exit_codes_are_kept() {
     let dir = tempfile::tempdir().unwrap();
     // Enforcing access control with no users raises an alert.
-    let node = binary::cluster(dir.path(), 1, &["-DaclMode=enforce"]).remove(0);
+    let node = binary::cluster(dir.path(), 1, &["-DaclMode=enforce", "-DaclOpenReads=true"]).remove(0);
     let at = node.at();
     let http = node.http();
     let data = dir.path().display();

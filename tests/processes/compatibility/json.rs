@@ -226,8 +226,8 @@ fn data_commands(fields: &mut Fields, node: Node, dir: &Path) {
 fn fields_of_a_cluster_are_kept() {
     let dir = tempfile::tempdir().unwrap();
     let mut fields = Fields::default();
-    // Enforcing access control with no users raises an alert on each node.
-    let mut nodes = binary::cluster(dir.path(), 3, &["-DaclMode=enforce"]);
+    // Enforcing access control with no users raises an alert on each node, and at version 9 refuses nothing.
+    let mut nodes = binary::cluster(dir.path(), 3, &["-DaclMode=enforce", "-DclusterVersionMax=9"]);
     let first = nodes.remove(leader(&nodes));
     let _broker = register_broker(&first);
 

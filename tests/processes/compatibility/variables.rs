@@ -49,6 +49,8 @@ fn every_cluster_setting_has_a_variable() {
     let other_value = |default: &Value| match default.as_str().unwrap() {
         "true" => "false",
         "false" => "true",
+        "warn" => "off",
+        "" => "127.0.0.1/32",
         _ => "1",
     };
     let defaults = settings_of(binary::serve(&dir.path().join("defaults")));

@@ -1,4 +1,4 @@
-//! The examples in the README, `docs/chaos.md` and `docs/deployment.md`.
+//! The examples in the README, `docs/chaos.md`, `docs/deployment.md` and `docs/security.md`.
 
 use super::transcript::{Host, Transcript};
 use super::{read, root};
@@ -97,6 +97,23 @@ fn chaos_finds_no_violation() {
 }
 
 #[test]
+fn security_page_enforces_users() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = crate::process::Node::start(&dir.path().join("data"), &["-DhttpTrustLoopback=false"]);
+    let mut page = Transcript::of("docs/security.md", dir.path());
+    page.export(&format!("NAMESRV_ADDR={}", node.at()));
+    page.replace("/var/lib/raft-namesrv", "data");
+    page.run("raft-namesrv token", "");
+    for name in ["ops", "viewer", "brokers"] {
+        page.run(&format!("raft-namesrv users put {name}"), "");
+    }
+    page.run("raft-namesrv settings set", "aclMode=enforce");
+    let may_read =
+        |flags: &str| page.shell(&format!("raft-namesrv kv list {flags}")).output().unwrap().status.success();
+    assert_eq!(["", "--token-file viewer.token"].map(may_read), [false, true]);
+}
+
+#[test]
 fn deployment_starts_a_cluster_takes_a_backup_and_kills_a_node() {
     let dir = tempfile::tempdir().unwrap();
     let hosts = [1, 2, 3].map(Host::new);
@@ -121,6 +138,7 @@ fn deployment_starts_a_cluster_takes_a_backup_and_kills_a_node() {
     let [first, _second, _third] = [1, 2, 3].map(|id| serve(&page, id));
     page.run("raft-namesrv status", "the failure of one voter is tolerated");
     page.run("(umask 077; sudo raft-namesrv token", "");
+    page.run("(umask 077; raft-namesrv users put", "");
     page.run("raft-namesrv backup", "");
     until_prints(0, &format!("backup show {}/first.backup", dir.path().display()), "revision");
 

@@ -1,7 +1,7 @@
 //! The settings file, and how it relates to the cluster's settings.
 
 use crate::client::{Client, request};
-use crate::operator::until_prints;
+use crate::operator::{until_exits, until_prints};
 use crate::process::{
     Node, cluster_with, exit_status, failure_of, get, leader, program, status, stdout_of, until,
 };
@@ -34,7 +34,7 @@ fn edited_setting_takes_effect_and_an_untouched_one_does_not_undo_a_command() {
     }
     stdout_of(&["settings", "set", "enableTopicList", "false", "-n", &nodes[0].at()]);
 
-    // One line is edited, one is untouched, one is deleted, and one is new.
+    // One line is edited, one is untouched, one is deleted only at this node, and one is new.
     let follower = (leader(&nodes) + 1) % 3;
     let stopped = nodes.remove(follower).kill();
     std::fs::write(&file, "orderMessageEnable=false\nenableTopicList=true\nenableAllTopicList=false\n")
@@ -68,12 +68,12 @@ fn edited_setting_takes_effect_and_an_untouched_one_does_not_undo_a_command() {
 }
 
 #[test]
-fn node_without_a_record_changes_nothing_and_notices_the_next_edit() {
+fn below_version_10_a_node_without_a_record_changes_nothing_and_notices_the_next_edit() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("namesrv.conf");
     std::fs::write(&file, "").unwrap();
-    let stopped = Node::start(&dir.path().join("data"), &["-c", file.to_str().unwrap()]).kill();
-    // As after an upgrade.
+    let flags = ["-c", file.to_str().unwrap(), "-DclusterVersionMax=9"];
+    let stopped = Node::start(&dir.path().join("data"), &flags).kill();
     std::fs::remove_file(stopped.data().join("given-settings")).unwrap();
     std::fs::write(&file, "orderMessageEnable=true\n").unwrap();
     let node = stopped.start();
@@ -81,6 +81,31 @@ fn node_without_a_record_changes_nothing_and_notices_the_next_edit() {
     std::fs::write(&file, "orderMessageEnable=true\nenableTopicList=false\n").unwrap();
     let node = node.kill().start();
     assert!(has_setting(&node, "orderMessageEnable=false") && has_setting(&node, "enableTopicList=false"));
+}
+
+#[test]
+fn late_restart_does_not_undo_a_command_and_a_line_that_all_have_lost_is_undone() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("namesrv.conf");
+    std::fs::write(&file, "enableTopicList=false\n").unwrap();
+    let mut nodes = cluster_with(dir.path(), &["-c", file.to_str().unwrap()]);
+    std::fs::write(&file, "enableElectUncleanMaster=true\n").unwrap();
+    for restarted in 1..=3 {
+        let node = nodes.remove(0).stop().start();
+        assert!(has_setting(&node, &format!("enableElectUncleanMaster={}", restarted == 1)));
+        assert!(has_setting(&node, &format!("enableTopicList={}", restarted == 3)));
+        let told = if restarted == 3 {
+            "so it is true again"
+        } else {
+            "`raft-namesrv settings set enableTopicList true`"
+        };
+        node.logged_until(told);
+        if restarted == 1 {
+            until_exits(0, &format!("settings set enableElectUncleanMaster false -n {}", node.at()));
+        }
+        until("the tables have replaced the record", || !node.data().join("given-settings").exists());
+        nodes.push(node);
+    }
 }
 
 #[test]

@@ -13,10 +13,13 @@ const NO_BODY: &Value = &Value::Null;
 #[test]
 fn responses_match_the_document() {
     let dir = tempfile::tempdir().unwrap();
-    // Enforcing access control with no users raises an alert on each node.
+    // A cluster that only warns despite this line has an alert on each node.
     let mut nodes = binary::cluster(dir.path(), 3, &["-DaclMode=enforce", crate::controller::ON]);
     let node = nodes.remove(leader(&nodes));
     let api = &mut Api::of(&node);
+    api.expect(409, &node, "POST /api/v1/settings", &json!({"name": "aclMode", "value": "enforce"}));
+    api.expect(400, &node, "POST /api/v1/settings", &json!({"name": "listenPort", "value": "1"}));
+    api.post(&node, "settings", &json!({"name": "aclMode", "value": "warn"}));
     let _brokers = populate(&node);
 
     health(api, &node);
@@ -109,8 +112,8 @@ fn health(api: &mut Api, node: &Node) {
 }
 
 fn alerts(api: &mut Api, node: &Node) {
-    until("the cluster has the alert", || api.get(node, "cluster").to_string().contains("no-users"));
-    api.post(node, "alerts", &json!({"key": "no-users", "seconds": 3600}));
+    until("the cluster has the alert", || api.get(node, "cluster").to_string().contains("acl-modes"));
+    api.post(node, "alerts", &json!({"key": "acl-modes", "seconds": 3600}));
     until("the alert is acknowledged", || {
         api.get(node, "cluster?hash=true").to_string().contains("acknowledgedForSeconds")
     });
@@ -239,7 +242,7 @@ fn invalid_requests(api: &mut Api, node: &Node) {
         api.expect(400, node, &format!("GET /api/v1/{target}"), NO_BODY);
     }
     api.expect(409, node, "GET /api/v1/watch?clusterId=another", NO_BODY);
-    api.expect(400, node, "POST /api/v1/alerts", &json!({"key": "no-users", "seconds": 30 * 86_400 + 1}));
+    api.expect(400, node, "POST /api/v1/alerts", &json!({"key": "acl-modes", "seconds": 30 * 86_400 + 1}));
     api.expect(422, node, "POST /api/v1/members", &json!({"change": "demote", "id": 1}));
     api.expect(422, node, "POST /api/v1/drain", &json!({"unknown": true}));
     let error = Response::of(node, "GET /api/v1/nothing", NO_BODY).json();
@@ -290,5 +293,5 @@ fn no_leader(api: &mut Api, node: &Node) {
     api.get(node, "status");
     api.get(node, "brokers?stale=true");
     api.expect(503, node, "GET /api/v1/views?linearizable=true", NO_BODY);
-    api.expect(409, node, "POST /api/v1/alerts", &json!({"key": "no-users", "seconds": 0}));
+    api.expect(409, node, "POST /api/v1/alerts", &json!({"key": "acl-modes", "seconds": 0}));
 }

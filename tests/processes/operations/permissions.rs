@@ -24,10 +24,14 @@ fn add_user(files: Files<'_>, node: &Node, role: &str) -> String {
     format!("--access-key {role} --secret-key-file {secret}")
 }
 
+fn enforce(node: &Node) {
+    succeed(node, &format!("settings set aclMode enforce --http {}", node.http()));
+}
+
 #[test]
 fn only_an_admin_may_operate_and_why_names_the_user() {
     let dir = tempfile::tempdir().unwrap();
-    let node = single_node(&dir.path().join("data"), &["-DaclMode=enforce"]);
+    let node = single_node(&dir.path().join("data"), &[]);
     let _broker = Broker::master(&node, "a", "10.0.0.1:1", &["orders", "other"]);
     let play = Play::start(&node.at(), &["--brokers", "19", "--topics", "2", "--period", "3600"]);
     until_broker_count([&node], 20);
@@ -36,6 +40,7 @@ fn only_an_admin_may_operate_and_why_names_the_user() {
     until_settled(&node);
     let [client, broker, admin] =
         ["client", "broker", "admin"].map(|role| add_user(Files(dir.path()), &node, role));
+    enforce(&node);
 
     let before = state_hash(&node);
     for (verb, ..) in VERBS {
@@ -59,9 +64,10 @@ fn only_an_admin_may_operate_and_why_names_the_user() {
 #[test]
 fn route_by_a_client_is_not_recorded_as_refused() {
     let dir = tempfile::tempdir().unwrap();
-    let node = single_node(&dir.path().join("data"), &["-DaclMode=enforce"]);
+    let node = single_node(&dir.path().join("data"), &[]);
     let _broker = Broker::master(&node, "a", "10.0.0.1:1", &["orders"]);
     let client = add_user(Files(dir.path()), &node, "client");
+    enforce(&node);
     succeed(&node, &format!("route orders {client}")).line("0=10.0.0.1:1");
     assert_fails(&node, &format!("brokers drain a {client}"), 1, "needs the role admin");
     let refused = succeed(&node, &format!("why --refused --json --http {}", node.http())).json();

@@ -10,7 +10,7 @@ use std::os::unix::fs::PermissionsExt;
 const UNDRAIN: &str = "DELETE /api/v1/drain";
 const HOST: &str = "Host: 127.0.0.1";
 
-fn status_of(node: &Node, request: &str, headers: &str) -> u16 {
+pub(super) fn status_of(node: &Node, request: &str, headers: &str) -> u16 {
     let mut stream = std::net::TcpStream::connect(node.http()).unwrap();
     let mut line = [0; 12];
     stream.write_all(format!("{request} HTTP/1.1\r\n{headers}\r\n\r\n").as_bytes()).unwrap();
@@ -129,10 +129,9 @@ fn port_on_loopback_shows_nothing_under_a_foreign_host_name() {
 }
 
 /// Starts a node that has a KV entry and a token file, and does not trust loopback. Returns it with the token.
-fn node_with_an_entry(files: Files, flags: &str) -> (Node, String) {
+fn node_with_an_entry(files: Files) -> (Node, String) {
     let token = stdout_of(&["token", "ops", "--add-to", &files.path("tokens")]);
-    let node =
-        files.node(&format!("-DhttpTrustLoopback=false -DhttpTokenFile={} {flags}", files.path("tokens")));
+    let node = files.node(&format!("-DhttpTrustLoopback=false -DhttpTokenFile={}", files.path("tokens")));
     until_exits(0, &format!("kv put shop key made-up-value -n {}", node.at()));
     (node, token)
 }
@@ -148,17 +147,25 @@ fn add_reader(files: Files, node: &Node, token: &str) {
     );
 }
 
+fn set(files: Files, node: &Node, setting: &str) {
+    until_exits(
+        0,
+        &format!("settings set {setting} --token-file {} --http {}", files.path("token"), node.http()),
+    );
+}
+
 #[test]
 fn enforced_reads_need_a_token_or_a_signature() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
-    let (node, token) = node_with_an_entry(files, "-DaclMode=enforce");
+    let (node, token) = node_with_an_entry(files);
     let mut early = std::net::TcpStream::connect(node.http()).unwrap();
     early.write_all(b"GET /api/v1/watch HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
     let mut line = [0; 12];
     early.read_exact(&mut line).unwrap();
-    assert_eq!(&line, b"HTTP/1.1 200", "without a user, nothing is enforced");
+    assert_eq!(&line, b"HTTP/1.1 200");
     add_reader(files, &node, &token);
+    set(files, &node, "aclMode enforce");
     let (sender, ended) = std::sync::mpsc::channel();
     std::thread::spawn(move || sender.send(std::io::read_to_string(early).is_ok()));
     assert_eq!(ended.recv_timeout(PATIENCE), Ok(true), "the open watch goes on");
@@ -207,8 +214,9 @@ fn enforced_reads_need_a_token_or_a_signature() {
 fn watches_of_the_command_and_of_a_client_sign_and_end_with_their_user() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
-    let (node, token) = node_with_an_entry(files, "-DaclMode=enforce");
+    let (node, token) = node_with_an_entry(files);
     add_reader(files, &node, &token);
+    set(files, &node, "aclMode enforce");
     let (secret, operator) =
         (files.path("secret"), format!("--token-file {} --http {}", files.path("token"), node.http()));
     until_exits(0, &format!("users put ops --role admin --secret-from {secret} {operator}"));
@@ -235,12 +243,14 @@ fn watches_of_the_command_and_of_a_client_sign_and_end_with_their_user() {
 
 #[test]
 fn reads_stay_open_while_the_rocketmq_port_admits_them() {
-    for flags in ["", "-DaclMode=enforce -DaclOpenReads=true"] {
-        let dir = tempfile::tempdir().unwrap();
-        let (node, token) = node_with_an_entry(Files(dir.path()), flags);
-        add_reader(Files(dir.path()), &node, &token);
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let (node, token) = node_with_an_entry(files);
+    add_reader(files, &node, &token);
+    for setting in ["aclMode warn", "aclOpenReads true", "aclMode enforce"] {
+        set(files, &node, setting);
         for headers in [HOST, "Authorization: Bearer of-another-node"] {
-            assert_eq!(status_of(&node, "GET /api/v1/kv", headers), 200, "{flags}");
+            assert_eq!(status_of(&node, "GET /api/v1/kv", headers), 200, "{setting}");
         }
     }
 }

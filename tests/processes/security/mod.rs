@@ -4,6 +4,7 @@ mod acl_modes;
 mod audit;
 mod http;
 mod notices;
+mod operators;
 mod peers;
 mod roles;
 mod tls;

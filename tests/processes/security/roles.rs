@@ -4,7 +4,7 @@ use super::{Authority, Files, connect, server_flags, signed, words};
 use crate::client::{registration, request};
 use crate::controller::broker::{self, Identity};
 use crate::controller::{LONG_TIMEOUT, ON};
-use crate::operator::{alerted_apart_from, until_exits};
+use crate::operator::{alerted, until_exits};
 use crate::process::{Node, all_ready, cluster_with, failure_of, get, metric, status, stdout_of, until};
 use raft_namesrv::test_kit::access::signature::sign;
 use raft_namesrv::test_kit::wire::{RemotingCommand, Serialization};
@@ -78,15 +78,14 @@ fn every_code_by_every_role_plain_and_with_tls() {
             assert_eq!(left, [rank < Some(2), rank < Some(1)]);
         }
     };
-    try_all(None, Some(2));
-    // The sample heartbeats have found the controller off.
-    alerted_apart_from(&node, &["no-users"], "failover-suspended");
+    alerted(&node, &["no-users"]);
     for role in ROLES {
         files.add_user(&node, role);
     }
     until("the node has users", || !status(&node)["alerts"].to_string().contains("no-users"));
     try_all(None, None);
-    for (rank, role) in ROLES.into_iter().enumerate() {
+    files.add_user(&node, "operator");
+    for (rank, role) in ROLES.into_iter().chain(["operator"]).enumerate() {
         try_all(Some(role), Some(rank));
     }
 }
@@ -193,11 +192,6 @@ fn acl_modes_ignore_record_or_reject() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     files.add_user(&files.node(""), "admin");
-    assert!(
-        failure_of(&["settings", "set", "aclMode", "off", "-n", &files.node("").at()])
-            .1
-            .contains("per-node setting")
-    );
     for (flags, results, recorded) in [
         ("-DaclMode=off", [0, 0], [0, 0]),
         ("", [0, 0], [2, 0]),
@@ -216,20 +210,6 @@ fn acl_modes_ignore_record_or_reject() {
 
 fn audited(node: &Node, verdict: &str) -> u64 {
     metric(node, &format!("rocketmq_namesrv_audited_requests_total{{verdict=\"{verdict}\"}}"))
-}
-
-#[test]
-fn open_connection_needs_signatures_once_a_user_exists() {
-    for (flags, expected) in [("-DaclMode=enforce", 16), ("-DaclMode=enforce -DaclOpenReads=true", 17)] {
-        let dir = tempfile::tempdir().unwrap();
-        let files = Files(dir.path());
-        let node = files.node(flags);
-        let mut client = connect(&node);
-        let mut lookup = |topic| client.call(&request(105, &[("topic", topic)])).unwrap().code;
-        assert_eq!(["t", "u"].map(&mut lookup), [17, 17]);
-        files.add_user(&node, "admin");
-        assert_eq!(lookup("v"), expected, "{flags}");
-    }
 }
 
 #[test]
@@ -257,7 +237,7 @@ fn deleted_users_heartbeats_are_rejected_on_open_connections() {
     assert!(failure_of(&words(&delete("admin"))).1.contains("the last user"));
     assert_eq!(result(&node, &sample(106)), 16);
     until_exits(0, &delete("admin --force"));
-    assert_eq!(result(&node, &sample(106)), 0);
+    assert_eq!(result(&node, &signed(sample(106), "admin")), 16);
 }
 
 #[test]

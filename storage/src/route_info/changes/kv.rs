@@ -2,11 +2,10 @@
 //! it.
 
 use crate::Position;
-use crate::command::{DeleteKv, Name, PutKv, UpdateSettings};
+use crate::command::{DeleteKv, Name, PutKv};
 use crate::limits::json_bytes_max;
 use crate::outcome::{Event, Outcome};
 use crate::route_info::RouteInfo;
-use std::sync::Arc;
 
 /// The KV namespace included in routes when `orderMessageEnable` is set.
 pub const ORDER_TOPIC_CONFIG: &str = "ORDER_TOPIC_CONFIG";
@@ -107,31 +106,5 @@ impl RouteInfo {
         if namespace == ORDER_TOPIC_CONFIG {
             self.brokers_version = at;
         }
-    }
-
-    /// Applies UPDATE_NAMESRV_CONFIG.
-    pub(in crate::route_info) fn update_settings(
-        &mut self,
-        at: Position,
-        command: &UpdateSettings,
-        events: &mut Vec<Event>,
-    ) -> Outcome {
-        let (after, changes) = self.settings.updated_at(self.cluster_version, &command.properties);
-        if changes.is_empty() {
-            return Outcome::Done { changed: false };
-        }
-        let before = std::mem::replace(&mut self.settings, Arc::new(after));
-        if before.delete_topic_with_broker_registration != self.settings.delete_topic_with_broker_registration
-        {
-            self.settings_version = at;
-        }
-        if before.order_message_enable != self.settings.order_message_enable
-            || before.support_acting_master != self.settings.support_acting_master
-            || before.diverts_from_frozen_masters() != self.settings.diverts_from_frozen_masters()
-        {
-            self.brokers_version = at;
-        }
-        events.push(Event::SettingsChanged { changes });
-        Outcome::Done { changed: true }
     }
 }

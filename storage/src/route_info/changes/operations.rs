@@ -4,6 +4,7 @@ use crate::command::{AcknowledgeAlert, MemberAddresses, Name, PublishAddresses, 
 use crate::limits::ACKNOWLEDGED_MAX;
 use crate::outcome::Outcome;
 use crate::route_info::RouteInfo;
+use std::sync::Arc;
 
 impl RouteInfo {
     /// Returns the addresses that a node has published.
@@ -28,8 +29,9 @@ impl RouteInfo {
     }
 
     /// Clears member addresses and retired ids, so that a new cluster seeded with these tables may use any
-    /// node id.
-    pub fn forget_members(&mut self) {
+    /// node id. Only the settings of its `first` member stay known.
+    pub fn forget_members(&mut self, first: u64) {
+        Arc::make_mut(&mut self.given).by_member.retain(|node, _| *node == first);
         self.member_addresses.clear();
         self.retired.clear();
     }

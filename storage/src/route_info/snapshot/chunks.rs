@@ -6,13 +6,14 @@
 //! ```
 //! Records have a fixed order: `Head`, the cluster version, the tables, `End`. A record may span chunks.
 
+use crate::access::AccessPolicy;
 use crate::command::{MemberAddresses, Name, Origin, StaticTopicInfo};
 use crate::controller::{ControlledGroup, GroupNotes};
 use crate::directives::Directive;
 use crate::format::{self, FormatError};
 use crate::overrides::AddressView;
 use crate::route_info::tables::facts::{Deletion, Tenure};
-use crate::route_info::tables::group_notes;
+use crate::route_info::tables::{GivenSettings, group_notes};
 use crate::route_info::topics::queue_data::QueueData;
 use crate::route_info::{
     AuditRecord, BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, Given, RouteInfo, StateHash, Topic,
@@ -106,6 +107,8 @@ pub(in crate::route_info) enum Record {
     ElectionOffset(Name, i64),
     /// A live broker and the origin of its registration. Since version 9.
     BrokerOrigin(BrokerKey, Origin),
+    /// The access settings, their last change, and what the members' settings say. Every snapshot has it since version 10.
+    Policy(Arc<AccessPolicy>, Position, Arc<GivenSettings>),
 }
 
 /// The name of a record in error messages.
@@ -166,7 +169,8 @@ impl Record {
             Self::Tenure(..) => 24,
             Self::ElectionOffset(..) => 25,
             Self::BrokerOrigin(..) => 26,
-            Self::End { .. } => 27,
+            Self::Policy(..) => 27,
+            Self::End { .. } => 28,
         }
     }
 }
@@ -215,6 +219,9 @@ impl RouteInfo {
             static_topics,
             kv,
             settings,
+            access,
+            access_version,
+            given,
             audit,
             history,
             brokers_version,
@@ -307,6 +314,10 @@ impl RouteInfo {
             .chain(
                 live.iter()
                     .filter_map(|(key, live)| Some(Record::BrokerOrigin(key.clone(), live.origin.clone()?))),
+            )
+            .chain(
+                self.access_policy()
+                    .map(|_| Record::Policy(Arc::clone(access), *access_version, Arc::clone(given))),
             );
         before_topics.chain(self.topic_records()).chain(after_topics.map(encode_record))
     }

@@ -185,6 +185,9 @@ impl RouteInfo {
             static_topics,
             kv,
             settings,
+            access,
+            access_version,
+            given,
             audit,
             history,
             brokers_version,
@@ -242,6 +245,11 @@ impl RouteInfo {
         }
         if !tenures.is_empty() {
             tables.push(("tenures".into(), hash_tenures(tenures)));
+        }
+        if cluster_version.has(Feature::OnePolicy) {
+            let mut policy = Hasher::new();
+            policy.bytes(&encode_stored("policy", &(access, access_version, given)));
+            tables.push(("policy".into(), policy.finish()));
         }
         let mut total = Hasher::new();
         total.number(u64::from(HASH_FORMAT));

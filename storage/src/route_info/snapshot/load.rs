@@ -214,6 +214,9 @@ impl Loader {
             Record::StaticInfo(topic, broker, info) => return self.load_static_info(topic, broker, info),
             Record::Kv(namespace, key, value) => return self.load_kv(&namespace, key, value),
             Record::Audit(record) => self.state.audit.push(CountedRecord::unmodified(record)),
+            Record::Policy(access, at, given) => {
+                (self.state.access, self.state.access_version, self.state.given) = (access, at, given);
+            }
             Record::EvictionGuard(at) => self.state.eviction_guard = Some(at),
             Record::ClusterVersion(found) if found > self.known => {
                 return Err(LoadError::Version { found, known: self.known });

@@ -14,7 +14,8 @@ use super::tables::sections::History;
 use super::topics::queue_data::QueueDataPool;
 use super::topics::recent_changes::TopicChanges;
 use super::topics::table::TopicTable;
-use crate::command::{DataVersion, MASTER_ID, MemberAddresses, Name, Origin, StaticTopicInfo};
+use crate::access::AccessPolicy;
+use crate::command::{DataVersion, Lines, MASTER_ID, MemberAddresses, Name, Origin, StaticTopicInfo};
 use crate::controller::{ControlledGroup, GroupNotes};
 use crate::directives::Directive;
 use crate::overrides::AddressView;
@@ -22,6 +23,7 @@ use crate::user::User;
 use crate::{ClusterVersion, LogId, Position, Settings};
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Identity of a broker process: cluster name and address.
@@ -120,6 +122,15 @@ pub struct BodyDigest {
     pub group_version: Position,
 }
 
+/// What the members' settings say. Stored from cluster version 10.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct GivenSettings {
+    /// By node id.
+    pub(super) by_member: BTreeMap<u64, Lines>,
+    /// For each cluster setting, the last value that a member has brought.
+    pub(super) last_from_a_file: Lines,
+}
+
 /// The replicated state. See the [module documentation](crate::route_info).
 #[derive(Debug, Clone, Default)]
 pub struct RouteInfo {
@@ -138,6 +149,11 @@ pub struct RouteInfo {
     /// Derived: [`RouteInfo::state_bytes`] without the topics.
     pub(super) state_bytes: usize,
     pub(super) settings: Arc<Settings>,
+    /// See [`RouteInfo::access_policy`].
+    pub(super) access: Arc<AccessPolicy>,
+    /// See [`RouteInfo::access_version`].
+    pub(super) access_version: Position,
+    pub(super) given: Arc<GivenSettings>,
     /// The change feed.
     pub(super) audit: Ring,
     pub(super) history: History,

@@ -111,6 +111,7 @@ pub struct StatusView {
     pub acl_mode: Option<AclMode>,
     /// Whether the node has no `aclMode` of its own, and enforces because most other voters did under 0.2.0. Always
     /// false from cluster version 10 on.
+    #[serde(default)]
     pub acl_mode_inherited: bool,
     /// Whether reads need no signature.
     pub acl_open_reads: Option<bool>,

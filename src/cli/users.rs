@@ -125,7 +125,7 @@ fn print(users: Vec<UserView>, modes: &BTreeMap<u64, Value>) -> Result<(), Failu
 /// Refuses a name that exists, because a new secret would lock out everyone who has the old one.
 async fn secret_for_new_user(name: &str, target: &Target) -> Result<String, Failure> {
     let users =
-        http::table(target, &routes::USERS.request(&Freshness { stale: false, linearizable: true })).await?;
+        http::table(target, &routes::USERS.request(&Freshness { stale: true, linearizable: true })).await?;
     if users.iter().any(|user| user.access_key == name) {
         return Err(Failure::refused(format!(
             "user {name} exists, so nothing was changed; give --secret-from to replace its role and secrets, or delete it first"

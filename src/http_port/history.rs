@@ -35,7 +35,10 @@ impl HistoryView {
     /// Collects the history of a replicated setting.
     #[must_use]
     pub fn of_setting(table: &RouteInfo, name: &str, limit: usize) -> Self {
-        let now = table.setting_values().get(name).map(|value| format!("setting {name} is {value}"));
+        let now = table
+            .setting_values()
+            .get(name)
+            .map(|value| format!("setting {name} is {}", describe::or_empty(value)));
         let now = now.ok_or_else(|| format!("{name} is not a replicated setting"));
         Self::collect(
             table,

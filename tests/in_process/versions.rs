@@ -214,6 +214,19 @@ fn backup_with_a_suspension_is_read() {
     assert_eq!(events.count(), 3, "suspended, resumed, and suspended again");
 }
 
+#[test]
+fn backup_with_an_access_policy_and_an_operator_is_read() {
+    let (_, table) =
+        storage::backup::read(&include_bytes!("../processes/data/version-10-policy.backup")[..]).unwrap();
+    let values = table.access_policy().unwrap().properties().map(|(_, value)| value);
+    assert_eq!(values, ["enforce", "true", "127.0.0.0/8,fd00::/8"]);
+    assert!(table.access_version().index > 1);
+    assert_eq!(table.given_to(1).unwrap()["orderMessageEnable"], "true");
+    assert_eq!(table.user("ops").unwrap().1.role, Role::Operator);
+    let raised = Event::Cluster(Box::new(ClusterEvent::VersionRaised(ClusterVersion::TENTH)));
+    assert!(table.history_section(Section::Cluster).any(|record| record.event == raised));
+}
+
 fn assert_fixture_state(table: &RouteInfo, version: u8) {
     for number in 1..=45 {
         let value = table.kv("fixture", &format!("key-{number}"));

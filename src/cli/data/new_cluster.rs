@@ -61,7 +61,9 @@ impl NewClusterArgs {
         report.note(format!("  raft-namesrv serve --node-id {id} --data {data} --members {id}={address}"));
         report.note("Do not repeat this command for the other nodes: each would form a separate cluster. Start them with their");
         report.note("usual settings on empty directories, then run `members add --promote` (`raft-namesrv docs backup`). That needs");
-        report.note(format!("a token: `raft-namesrv token NAME --add-to {data}/{TOKENS_FILE}` creates one."));
+        report.note(format!(
+            "an operator's token, or one from `raft-namesrv token NAME --add-to {data}/{TOKENS_FILE}`."
+        ));
         Ok(cluster_id)
     }
 }

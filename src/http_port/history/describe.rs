@@ -104,7 +104,9 @@ fn describe_configuration(event: &Event) -> Option<(&'static str, String)> {
             ("kvChanged", format!("KV entry {namespace}/{key} {}", if *deleted { "deleted" } else { "put" }))
         }
         Event::SettingsChanged { changes } => {
-            let texts = changes.iter().map(|(name, old, new)| format!("{name} changed from {old} to {new}"));
+            let texts = changes.iter().map(|(name, old, new)| {
+                format!("{name} changed from {} to {}", or_empty(old), or_empty(new))
+            });
             ("settingsChanged", texts.collect::<Vec<_>>().join(", "))
         }
         Event::EvictionGuardChanged { active } => {
@@ -240,4 +242,9 @@ pub(super) fn describe_queues(queues: QueueConfig) -> String {
         (false, false) => "no access",
     };
     format!("{} read and {} write queues, {permission}", queues.read, queues.write)
+}
+
+/// Makes an empty value visible in a sentence.
+pub(super) fn or_empty(value: &str) -> &str {
+    if value.is_empty() { "(empty)" } else { value }
 }

@@ -100,7 +100,7 @@ fn chaos_finds_no_violation() {
 fn security_page_enforces_users() {
     let dir = tempfile::tempdir().unwrap();
     let node = crate::process::Node::start(&dir.path().join("data"), &["-DhttpTrustLoopback=false"]);
-    let mut page = Transcript::of("docs/security.md", dir.path());
+    let mut page = Transcript::section("docs/security.md", "Users and roles", dir.path());
     page.export(&format!("NAMESRV_ADDR={}", node.at()));
     page.replace("/var/lib/raft-namesrv", "data");
     page.run("raft-namesrv token", "");

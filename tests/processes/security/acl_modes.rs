@@ -141,6 +141,20 @@ fn alert_lasts_while_a_node_asks_for_more_than_the_cluster_does() {
 }
 
 #[test]
+fn below_version_10_one_enforcing_node_locks_no_other() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let mut nodes = cluster(files, HELD);
+    files.write("conf", &format!("{HELD}\naclMode=enforce"));
+    restart_first(&mut nodes);
+    // The third node now hears only the one that enforces.
+    let _second = nodes.remove(0).stop();
+    until_alert_says(&nodes[0], "`aclMode=enforce` at node 1; `aclMode=warn` at node 3");
+    until("it admits what it did", || unsigned(&nodes[0]) == [0, 0]);
+    assert_eq!(unsigned(&nodes[1]), [REFUSED; 2]);
+}
+
+#[test]
 fn version_rises_only_once_every_node_would_admit_what_it_does() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
@@ -185,7 +199,7 @@ fn version_rises_only_once_every_node_would_admit_what_it_does() {
     until_prints(
         0,
         &format!("why setting writeNetworks --http {}", nodes[0].http()),
-        "is 10.0.0.0/8,127.0.0.1/32",
+        "from (empty) to 10.0.0.0/8,127.0.0.1/32",
     );
 }
 

@@ -99,7 +99,9 @@ fn late_restart_does_not_undo_a_command_and_a_line_that_all_have_lost_is_undone(
         } else {
             "`raft-namesrv settings set enableTopicList true`"
         };
-        node.logged_until(told);
+        if !node.startup_log.concat().contains(told) {
+            node.logged_until(told);
+        }
         if restarted == 1 {
             until_exits(0, &format!("settings set enableElectUncleanMaster false -n {}", node.at()));
         }

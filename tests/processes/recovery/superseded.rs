@@ -109,8 +109,7 @@ fn old_majority_that_returns_later_serves_and_an_unrelated_cluster_closes_no_por
     stdout_of(&["restore", unrelated, "--data", text(first.data()), "--member", &alone]);
     let _unrelated = first.start();
     let last = old.into_iter().map(Node::kill).collect::<Vec<_>>().remove(0).start_unready();
-    // The first line may precede the node's addresses.
-    let mut log = last.startup_log.concat();
+    let mut log = String::new();
     until("it has seen the other cluster, and has no majority", || {
         log.extend(last.logged());
         log.contains("belongs to another cluster") && log.contains("majority lost")

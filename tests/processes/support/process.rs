@@ -232,6 +232,11 @@ impl Node {
             }
             startup_log.push(line);
         };
+        // Consensus runs already, so whether its first warnings precede that line is a matter of chance.
+        let early: Vec<_> = startup_log.extract_if(.., |line| line.contains("WARN raft::local::")).collect();
+        let (sender, later) = std::sync::mpsc::channel();
+        std::thread::spawn(move || early.into_iter().chain(log).try_for_each(|line| sender.send(line)));
+        let log = later;
         let arguments = flags.iter().map(|argument| (*argument).to_owned()).collect();
         Ok(Self { child, address, peers, http, stdout, data: data.to_owned(), arguments, startup_log, log })
     }

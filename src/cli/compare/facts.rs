@@ -140,6 +140,11 @@ fn parse(reader: &mut Reader<'_>, depth: usize) -> Result<Value, &'static str> {
     })
 }
 
+/// Returns a field's name in today's spelling. RocketMQ corrected this one in 4.9.0.
+pub(super) fn field_name(key: &str) -> &str {
+    if key == "topicSynFlag" { "topicSysFlag" } else { key }
+}
+
 fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
     value.as_object().into_iter().flatten()
 }
@@ -153,7 +158,7 @@ fn text(value: &Value) -> String {
 }
 
 fn assignment((key, value): (&String, &Value)) -> String {
-    format!("{key}={}", text(value))
+    format!("{}={}", field_name(key), text(value))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Finds the few routes that may differ. Nearly all are equal, which a digest shows at a fraction of the cost of their facts.
 
-use super::facts::DEPTH_MAX;
+use super::facts::{DEPTH_MAX, field_name};
 use crate::cli::Failure;
 use crate::cli::client::Client;
 use crate::remoting::wire::RemotingCommand;
@@ -60,7 +60,7 @@ fn digest(reader: &mut Reader<'_>, depth: usize) -> Result<u64, &'static str> {
         Event::Object => {
             while let Some(key) = reader.key()? {
                 let value = digest(reader, depth + 1)?;
-                sum = sum.wrapping_add(if value == 0 { 0 } else { hash(value, &key) });
+                sum = sum.wrapping_add(if value == 0 { 0 } else { hash(value, field_name(&key)) });
             }
         }
         Event::Array => {
@@ -79,6 +79,13 @@ fn digest(reader: &mut Reader<'_>, depth: usize) -> Result<u64, &'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn spelling_before_4_9_needs_no_second_look() {
+        let [old, new] = [r#"{"q":[{"topicSynFlag":1}]}"#, r#"{"q":[{"topicSysFlag":1}]}"#]
+            .map(|body| RemotingCommand::request(result::SUCCESS, 0).with_body(body));
+        assert!(are_same([old, new].iter()));
+    }
 
     #[test]
     fn only_order_and_omissions_pass_the_screening() {

@@ -68,3 +68,20 @@ fn comparing_nothing_does_not_pass() {
         assert_fails(&ours[0], &format!("compare --with {other}"), 2, "of the cluster at --addr");
     }
 }
+
+#[test]
+fn java_before_4_9_differs_only_where_its_flags_do() {
+    let dir = tempfile::tempdir().unwrap();
+    let [ours, theirs] = ["a", "b"].map(|name| single_node(&dir.path().join(name), &[]));
+    let _masters = [&ours, &theirs].map(|node| Broker::master(node, "a", "127.0.0.1:1", &["orders"]));
+    let address = theirs.address;
+    let [equal, flagged] = [r#""topicSynFlag":0"#, r#""topicSynFlag":1"#].map(|field| {
+        serve_requests(move |asked| {
+            let response = Client::connect(address).ok()?.call(asked).ok()?;
+            let body = String::from_utf8_lossy(&response.body).replace(r#""topicSysFlag":0"#, field);
+            Some(response.with_body(body))
+        })
+    });
+    succeed(&ours, &format!("compare --with {equal} --wait 0s"));
+    assert_fails(&ours, &format!("compare --with {flagged} --wait 0s"), 5, "the nameservers differ");
+}

@@ -1,6 +1,7 @@
 //! The properties file. It uses Java's keys where they exist, and our own otherwise.
 
 use super::value::parse_replicated;
+use super::{environment, java_keys};
 use crate::limits::SETTINGS_FILE_BYTES_MAX;
 use crate::remoting::protocol::properties::{self, Syntax};
 use crate::util::text::{self, Line};
@@ -39,16 +40,21 @@ impl PropertiesFile {
     pub(super) fn parse(lines: &[Line]) -> Result<Self, String> {
         let mut file = Self::default();
         let trimmed: Vec<&str> = lines.iter().map(|line| file.trimmed(line)).collect();
+        // By key, because a later line replaces an earlier one.
+        let mut checks = BTreeMap::new();
         for (index, entry) in properties::entries(&trimmed.join("\n"), SYNTAX) {
             let Some(line) = lines.get(index) else { break };
             let source = line.place();
             let (key, text) =
                 entry.map_err(|_| format!("{source}: invalid \\u escape; write a backslash as \\\\"))?;
-            line.check(&key)?;
-            line.check(text::undecorated(&text))?;
-            file.add(key.replace(text::is_blank, ""), Property { text, source });
+            let key = key.replace(text::is_blank, "");
+            if is_used(&key) {
+                let checked = line.check(&key).and_then(|_| line.check(text::undecorated(&text)));
+                checks.insert(key.clone(), checked.map(drop));
+            }
+            file.add(key, Property { text, source });
         }
-        Ok(file)
+        checks.into_values().collect::<Result<(), _>>().map(|()| file)
     }
 
     /// Trims a line, unless that would turn an escaped space into a continuation.
@@ -96,6 +102,13 @@ impl PropertiesFile {
     }
 }
 
+/// Returns whether a key has an effect, or would have one if its invalid bytes were a space or a separator. A node
+/// ignores all other lines, so they may be in any encoding.
+fn is_used(key: &str) -> bool {
+    let name = key.split(char::REPLACEMENT_CHARACTER).find(|part| !part.is_empty());
+    environment::keys().chain([java_keys::KV_FILE_KEY]).any(|used| Some(used) == name)
+}
+
 /// Reads a file that contains only replicated settings. Returns their values and any warnings.
 ///
 /// # Errors
@@ -132,14 +145,20 @@ mod tests {
     }
 
     #[test]
-    fn only_comments_may_be_in_another_encoding() {
-        let mut forms = text::tests::refused_forms("a=1\nb=2\n");
-        forms.push(("GBK value", b"a=/\xd7\xd7\n".into()));
-        forms.push(("GBK continuation", b"a=/x\\\n\xd7\xd7\n".into()));
+    fn only_what_is_used_must_be_text() {
+        let mut forms = text::tests::refused_forms("nodeId=1\nlistenPort=2\n");
+        forms.push(("GBK value", b"dataDirectory=/\xd7\xd7\n".into()));
+        forms.push(("GBK continuation", b"kvConfigPath=/x\\\n\xd7\xd7\n".into()));
+        forms.push(("GBK equals sign", b"members\xa3\xbd1=a:1\n".into()));
+        forms.push(("GBK space", b"\xa1\xa1listenPort=1\n".into()));
         for (form, bytes) in forms {
             assert!(parse(&bytes).is_err_and(|error| text::tests::is_not_text(&error)), "{form}");
         }
         assert_eq!(parse(b"# \xd7\xd7\ra=1 # \xd7\xd7\r").unwrap().0, ["f:2 a=1 # \u{fffd}\u{fffd}"]);
+        for note in [&b"\xd7\xd7"[..], b"// \xd7\xd7", b"rocketmqHome=/\xd7\xd7", b"nodeId=\xd7\xd7"] {
+            let (read, _) = parse(&[note, b"\nnodeId=1\n"].concat()).unwrap();
+            assert!(read.contains(&"f:2 nodeId=1".to_owned()), "{read:?}");
+        }
     }
 
     #[test]

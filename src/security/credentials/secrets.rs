@@ -25,11 +25,17 @@ pub(crate) struct SecretFile {
     /// The user named in a `tools.yml`.
     pub(crate) access_key: Option<String>,
     /// The accounts of a `plain_acl.yml`. None of their secrets counts until [`SecretFile::of_user`] chooses one.
-    accounts: Vec<Self>,
+    accounts: Vec<Account>,
     /// Warnings about ambiguous lines.
     pub(crate) warnings: Vec<String>,
     /// The number of the first line that is plainly a label of the secret beside it.
     label_line: Option<usize>,
+}
+
+/// An account of a `plain_acl.yml`. Its faults matter only if it is chosen.
+struct Account {
+    access_key: Option<String>,
+    parsed: Result<SecretFile, String>,
 }
 
 impl SecretFile {
@@ -110,11 +116,17 @@ impl SecretFile {
                 _ => Ok(self),
             };
         }
+        let unnamed = self.accounts.iter().position(|account| account.access_key.is_none());
         self.accounts.retain(|account| account.access_key.as_deref() == Some(user));
         let found = self.accounts.len();
+        let advice = match unnamed.filter(|_| found == 0) {
+            Some(index) => format!("if account {} is meant, write `accessKey: \"{user}\"`", index + 1),
+            None => "it needs one".to_owned(),
+        };
         let account = self.accounts.pop().filter(|_| found == 1);
         account
-            .ok_or_else(|| format!("{source} has {found} accounts with the accessKey {user}; it needs one"))
+            .ok_or_else(|| format!("{source} has {found} accounts with the accessKey {user}; {advice}"))?
+            .parsed
     }
 
     fn parse_yaml(source: &str, lines: &[Line]) -> Result<Self, String> {
@@ -132,26 +144,20 @@ impl SecretFile {
                 line.map_or(1, |line| line.number)
             )
         })?;
-        let account = |yaml: &Yaml| Self::parse_account(source, &lines, yaml);
+        let account = |yaml: &Yaml| {
+            let access_key = yaml_text(&lines, &yaml[ACCESS_KEY]);
+            let name = format!("the account {} in {source}", access_key.as_deref().unwrap_or_default());
+            Account { access_key, parsed: Self::parse_account(&name, &lines, yaml) }
+        };
         let document = documents.first().unwrap_or(&Yaml::BadValue);
         match document[ACCOUNTS].as_vec() {
-            Some(listed) => Ok(Self {
-                accounts: listed.iter().map(account).collect::<Result<_, _>>()?,
-                ..Self::default()
-            }),
-            None => account(document),
+            Some(listed) => Ok(Self { accounts: listed.iter().map(account).collect(), ..Self::default() }),
+            None => Self::parse_account(source, &lines, document),
         }
     }
 
     fn parse_account(source: &str, lines: &[&Line], account: &Yaml) -> Result<Self, String> {
-        let value = |key: &str| match &account[key] {
-            Yaml::String(text) => Some(text.clone()),
-            // Accept only plain decimal: YAML versions disagree about other notations, such as 0123.
-            Yaml::Integer(number) => Some(number.to_string()).filter(|digits| {
-                lines.iter().any(|line| line.trimmed().split_whitespace().any(|word| word == digits))
-            }),
-            _ => None,
-        };
+        let value = |key: &str| yaml_text(lines, &account[key]);
         let secret = value(SECRET_KEY).ok_or_else(|| {
             format!("{source} has no secretKey with a string value; write `secretKey: \"VALUE\"`")
         })?;
@@ -160,9 +166,9 @@ impl SecretFile {
         if access_key.is_none() && !account[ACCESS_KEY].is_badvalue() {
             return Err(format!("{source} has an accessKey that is no string; write `accessKey: \"NAME\"`"));
         }
-        for (key, value) in [(SECRET_KEY, Some(&secret)), (ACCESS_KEY, access_key.as_ref())] {
-            let line = lines.iter().find(|line| line.text.contains(key)).or(lines.last());
-            line.zip(value).map(|(line, value)| line.check(value)).transpose()?;
+        for value in [&secret].into_iter().chain(&access_key) {
+            let line = lines.iter().find(|line| line.text.contains(value)).or(lines.last());
+            line.map(|line| line.check(value)).transpose()?;
         }
         Ok(Self { secrets: vec![Secret::new(secret)], access_key, ..Self::default() })
     }
@@ -220,6 +226,21 @@ impl Label {
         let letters = key.to_lowercase().replace(|c: char| !c.is_alphabetic(), "");
         let is_known = CREDENTIAL_KEYS.iter().any(|known| letters.ends_with(known));
         is_words(key).then_some(if is_known { Self::Certain } else { Self::Possible })
+    }
+}
+
+/// Returns a string, or an integer in plain decimal. YAML versions disagree about other notations, such as 0123.
+fn yaml_text(lines: &[&Line], value: &Yaml) -> Option<String> {
+    match value {
+        Yaml::String(text) => Some(text.clone()),
+        Yaml::Integer(number) => {
+            let words = lines.iter().flat_map(|line| line.trimmed().split_whitespace());
+            let mut forms = words.filter(|word| word.parse() == Ok(*number)).peekable();
+            // The parser does not say which line it is from, so another notation anywhere makes it unclear.
+            Some(number.to_string())
+                .filter(|digits| forms.peek().is_some() && forms.all(|word| word == digits))
+        }
+        _ => None,
     }
 }
 
@@ -319,6 +340,23 @@ mod tests {
             &both.replace("shop", "ops"),
         ] {
             assert!(secret(text, Some("ops")).is_err_and(|error| !error.contains("sesame")), "{text}");
+        }
+    }
+
+    #[test]
+    fn faulty_account_matters_only_when_it_is_chosen() {
+        for (other, why) in [
+            (&b"accessKey: shop, secretKey: 08154711"[..], "the account shop in f has no secretKey"),
+            (b"accessKey: shop", "the account shop in f has no secretKey"),
+            (b"accessKey: shop, secretKey: sesame\xd7\xd7", "f:3: this is not UTF-8"),
+            (b"accessKey: true, secretKey: sesame-2", "if account 2 is meant"),
+            // Without its zero, this secret would be the next account's.
+            (b"accessKey: shop, secretKey: 08154711 }\n- {accessKey: b, secretKey: 8154711 ", "no secretKey"),
+        ] {
+            let bytes = [b"accounts:\n- {accessKey: ops, secretKey: sesame-1}\n- {", other, b"}\n"].concat();
+            let of = |user| SecretFile::parse("f", &bytes).unwrap().of_user("f", Some(user));
+            assert_eq!(of("ops").unwrap().secrets[0].expose(), b"sesame-1");
+            assert!(of("shop").is_err_and(|error| error.contains(why) && !error.contains("sesame")), "{why}");
         }
     }
 

@@ -7,7 +7,7 @@ use super::route;
 use super::{Failure, export, http, one_cluster, output, output::Format, target::Target};
 use crate::api::Namespaces;
 use crate::api::{Freshness, KvQuery, routes};
-use crate::config::kv_file::KvConfigFile;
+use crate::config::kv_file::{KvConfigFile, entry_name};
 use crate::namesrv::health::OrderEntry;
 use crate::remoting::protocol::LIKE_KEY;
 use crate::remoting::protocol::body::ORDER_TOPIC_NAMESPACE;
@@ -275,7 +275,8 @@ async fn list(namespace: Option<&str>, target: &Target) -> Result<(), Failure> {
 }
 
 async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
-    let config = KvConfigFile::read(file).map_err(Failure::refused)?;
+    let config = KvConfigFile::read_for_import(file)
+        .map_err(|why| Failure::refused(format!("{why}; nothing was imported")))?;
     let entries = config.config_table.values().map(BTreeMap::len).sum::<usize>();
     let target = &one_cluster::check(target).await?;
     // Fail over only while connecting. A later failure reports how many entries were written.
@@ -295,15 +296,15 @@ async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
         while let Some((namespace, (key, value))) = next() {
             match put(&mut client, namespace, key, value).await {
                 Ok(()) => progress.inc(1),
-                Err(error) => drop(failure.set(error)),
+                Err(error) => drop(failure.set((entry_name(namespace, key), error))),
             }
         }
     };
     join_all(clients.into_iter().map(put_all)).await;
     let done = progress.position();
-    if let Some(failure) = failure.into_inner() {
+    if let Some((entry, failure)) = failure.into_inner() {
         let message = format!(
-            "{}\n{done} of {entries} entries were imported; it is safe to import again",
+            "{}\nthe import stopped at {entry}. {done} of {entries} entries were imported; it is safe to import again",
             failure.message
         );
         return Err(Failure { message, ..failure });

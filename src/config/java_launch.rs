@@ -177,7 +177,7 @@ impl Config {
         let (Some(path), data) = (found.filter(has_content), &self.node.data) else { return Ok(()) };
         let is_first_start = !data_directory::has_cluster(data);
         let read = || {
-            let file = KvConfigFile::read(&path).map_err(|why| {
+            let file = KvConfigFile::read_for_import(&path).map_err(|why| {
                 format!("{why}. A new cluster needs Java's KV entries: repair the file, or set {KV_FILE_KEY}= to start without them")
             })?;
             Ok::<_, String>(KvImport { entries: file.config_table, is_first_start })

@@ -1,14 +1,18 @@
 //! Java's `kvConfig.json`.
 
 use crate::api::Namespaces;
+use crate::remoting::protocol::check_kv;
 use crate::util::text;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::fmt;
 use std::path::{Path, PathBuf};
+use storage::limits::{KV_NAMESPACE_BYTES_MAX, KV_NAMESPACES_MAX, kv_entry_bytes};
 
 /// Maximum size of an imported file.
 const FILE_BYTES_MAX: u64 = 1 << 30;
+/// How much of a name a message shows. RocketMQ's tools allow no longer topic.
+const SHOWN_CHARS_MAX: usize = 127;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct KvConfigFile {
@@ -26,14 +30,53 @@ impl KvConfigFile {
         serde_json::from_slice(json.as_bytes())
             .map_err(|error| format!("{} is not a kvConfig.json: {error}", path.display()))
     }
+
+    /// Like [`Self::read`], but also fails if even an empty cluster would refuse a part of the file.
+    pub(crate) fn read_for_import(path: &Path) -> Result<Self, String> {
+        let file = Self::read(path)?;
+        file.check_limits().map_err(|why| format!("{}: {why}", path.display()))?;
+        Ok(file)
+    }
+
+    fn check_limits(&self) -> Result<(), String> {
+        let used = self.config_table.values().filter(|entries| !entries.is_empty()).count();
+        if used > KV_NAMESPACES_MAX {
+            return Err(format!("it has {used} namespaces; the limit is {KV_NAMESPACES_MAX}"));
+        }
+        for (namespace, entries) in &self.config_table {
+            let mut bytes = 0;
+            for (key, value) in entries {
+                check_kv(namespace, key, Some(value)).map_err(|refusal| {
+                    format!("{}: {}", entry_name(namespace, key), refusal.remark.unwrap_or_default())
+                })?;
+                bytes += kv_entry_bytes(key, Some(value));
+            }
+            if bytes > KV_NAMESPACE_BYTES_MAX {
+                return Err(format!(
+                    "namespace {namespace:?} has {bytes} bytes; the limit is {KV_NAMESPACE_BYTES_MAX}"
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Names an entry in a message. Its names may be empty or overlong.
+pub(crate) fn entry_name(namespace: &str, key: &str) -> String {
+    let [namespace, key] = [namespace, key].map(|name| format!("{name:.SHOWN_CHARS_MAX$}"));
+    format!("entry {key:?} in {namespace:?}")
 }
 
 /// Merges a namespace that occurs twice, and refuses two values for one key. A map would keep only the last of each.
 fn without_loss<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Namespaces, D::Error> {
     let mut namespaces = Namespaces::new();
-    for (namespace, Pairs(entries)) in Pairs::<Pairs<String>>::deserialize(deserializer)?.0 {
+    for (namespace, Pairs(entries)) in Pairs::<Pairs<serde_json::Value>>::deserialize(deserializer)?.0 {
         let known = namespaces.entry(namespace.clone()).or_default();
         for (key, value) in entries {
+            let serde_json::Value::String(value) = value else {
+                let entry = entry_name(&namespace, &key);
+                return Err(D::Error::custom(format!("the value of {entry} is no string; put it in quotes")));
+            };
             if known.get(&key).is_some_and(|earlier| *earlier != value) {
                 return Err(D::Error::custom(format!("{namespace}/{key} has two values; remove one")));
             }

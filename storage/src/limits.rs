@@ -126,6 +126,12 @@ const _: () = {
     assert!(HISTORY_NAME_BYTES_MAX >= TOPIC_BYTES_MAX && HISTORY_NAME_BYTES_MAX >= KV_NAME_BYTES_MAX);
 };
 
+/// Returns what an entry counts toward [`KV_NAMESPACE_BYTES_MAX`].
+#[must_use]
+pub fn kv_entry_bytes(key: &str, value: Option<&str>) -> usize {
+    json_bytes_max(key) + value.map_or(0, json_bytes_max)
+}
+
 /// Returns an upper bound on the JSON size of `text` under any escaping, including quotes and a separator.
 #[must_use]
 pub fn json_bytes_max(text: &str) -> usize {

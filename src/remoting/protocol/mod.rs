@@ -23,6 +23,7 @@ mod reply;
 mod request;
 
 pub use json_style::JsonStyle;
+pub(crate) use name_limits::check_kv;
 pub(crate) use read_options::{ADDRESSES_ONLY, AS_CLIENT, LIKE_KEY, STALE, VIEW, asks_only_for_addresses};
 pub use read_options::{ReadMode, ReadOptions};
 pub use reply::Reply;

@@ -36,7 +36,7 @@ pub(super) fn check_topic(topic: Option<&str>, queues: &[(Name, QueueConfig)]) -
 
 /// Checks a PUT_KV_CONFIG entry. Names that are empty or contain NUL are rejected, because no tool could
 /// delete them later.
-pub(super) fn check_kv(namespace: &str, key: &str, value: Option<&str>) -> Checked {
+pub(crate) fn check_kv(namespace: &str, key: &str, value: Option<&str>) -> Checked {
     for (what, name) in [("namespace", namespace), ("key", key)] {
         if name.is_empty() || name.contains('\0') {
             return Err(Reply::error(remarks::bad_kv_name(what)));

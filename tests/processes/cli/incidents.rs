@@ -223,6 +223,43 @@ fn import_drops_nothing_that_occurs_twice() {
 }
 
 #[test]
+fn import_checks_the_whole_file_first_and_names_the_entry() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(&dir.path().join("data"), &[]);
+    healthy(&node);
+    let path = dir.path().join("file");
+    let file = path.to_str().unwrap();
+    let large = |keys: std::ops::Range<u32>| -> Value {
+        keys.map(|key| (format!("k{key}"), "v".repeat(1 << 20))).collect()
+    };
+    let many: Value = (0..1025).map(|number| (format!("z{number}"), json!({"k": "v"}))).collect();
+    for (mut table, why) in [
+        (json!({"z": {"big": "v".repeat((1 << 20) + 1)}}), r#"entry "big" in "z": value"#),
+        (json!({"z": {"": "v"}}), r#"entry "" in "z": key is empty"#),
+        (json!({"z": {"count": 4}}), r#"entry "count" in "z" is no string"#),
+        (json!({"z": large(0..8)}), r#"namespace "z" has"#),
+        (many, "1026 namespaces"),
+    ] {
+        table["a"] = json!({"k": "v"});
+        std::fs::write(file, json!({"configTable": table}).to_string()).unwrap();
+        let (_, text) = failure_of(&["kv", "import", file, "-n", &node.at()]);
+        assert!(text.contains(why) && text.contains("nothing was imported"), "{text}");
+        assert_eq!(json_of(&["kv", "list", "--json", "-n", &node.at()]), json!({}));
+        let data = dir.path().join("founder").display().to_string();
+        let founder =
+            ["serve", "--listen", "127.0.0.1:0", "--data", &data, &format!("-DkvConfigPath={file}")];
+        assert!(failure_of(&founder).1.contains(why));
+    }
+
+    // Only the cluster knows that these do not fit beside its own entries.
+    let import = ["kv", "import", file, "--timeout-ms", "60000", "-n", &node.at()];
+    std::fs::write(file, json!({"configTable": {"z": large(0..7)}}).to_string()).unwrap();
+    stdout_of(&import);
+    std::fs::write(file, json!({"configTable": {"z": large(7..8)}}).to_string()).unwrap();
+    assert!(failure_of(&import).1.contains(r#"stopped at entry "k7" in "z""#));
+}
+
+#[test]
 fn import_shares_its_log_entries_and_a_put_fetches_one_key() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(&dir.path().join("data"), &[]);

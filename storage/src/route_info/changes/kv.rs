@@ -3,7 +3,7 @@
 
 use crate::Position;
 use crate::command::{DeleteKv, Name, PutKv};
-use crate::limits::json_bytes_max;
+use crate::limits::kv_entry_bytes;
 use crate::outcome::{Event, Outcome};
 use crate::route_info::RouteInfo;
 
@@ -12,7 +12,7 @@ pub const ORDER_TOPIC_CONFIG: &str = "ORDER_TOPIC_CONFIG";
 
 /// Returns an entry's contribution to [`RouteInfo::kv_namespace_bytes`].
 pub(in crate::route_info) fn entry_bytes(key: &str, value: Option<&Name>) -> usize {
-    json_bytes_max(key) + value.map_or(0, |value| json_bytes_max(value))
+    kv_entry_bytes(key, value.map(|value| &**value))
 }
 
 impl RouteInfo {

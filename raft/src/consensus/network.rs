@@ -214,7 +214,8 @@ impl PeerClient {
 
     /// Reports an unreadable snapshot, and requests a new one.
     fn unreadable(&self, last: storage::LogId, error: &io::Error) -> RpcError {
-        tracing::warn!("failed to read snapshot {last} for node {}: {error}", self.peer.id);
+        let text = format!("failed to read snapshot {last} for node {}: {error}", self.peer.id);
+        self.local.warn("unreadable snapshot", text);
         self.snapshot_due.notify_one();
         unreachable(error.to_string())
     }

@@ -285,7 +285,8 @@ impl DiskWatch {
                 tracing::warn!("transferred leadership to node {leader} because of a disk problem")
             }
             Err(e) => {
-                tracing::warn!("failed to transfer leadership after a disk problem: {e}");
+                let text = format!("failed to transfer leadership after a disk problem: {e}");
+                self.local.warn("transfer for the disk", text);
             }
         }
     }

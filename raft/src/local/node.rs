@@ -94,7 +94,8 @@ impl LocalNode {
         .await
     }
 
-    /// Logs a warning that peers can cause at will, rate-limited per `kind`. Long text is truncated.
+    /// Logs a warning that a lasting fault repeats or that peers can cause at will, rate-limited per `kind`. Long text
+    /// is truncated.
     pub(crate) fn warn(&self, kind: &str, mut text: String) {
         if self.warnings.allow(&kind.into()).is_some() {
             text.truncate(text.floor_char_boundary(ALERT_BYTES_MAX));

@@ -76,12 +76,12 @@ impl JointEnd {
     async fn end(&self) {
         // An empty change moves from the joint configuration to the newer voter set.
         let nothing = ChangeMembers::AddVoterIds(BTreeSet::new());
-        match timeout(STEP_TIMEOUT, self.raft.change_membership(nothing, false)).await {
-            Ok(Ok(_)) => tracing::info!("completed an abandoned joint configuration"),
-            Ok(Err(error)) => tracing::warn!(%error, "failed to complete the joint configuration; retrying"),
-            Err(_) => {
-                tracing::warn!("timed out completing the joint configuration; retrying")
-            }
-        }
+        let why = match timeout(STEP_TIMEOUT, self.raft.change_membership(nothing, false)).await {
+            Ok(Ok(_)) => return tracing::info!("completed an abandoned joint configuration"),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "timed out".to_owned(),
+        };
+        let text = format!("failed to complete the joint configuration ({why}); retrying");
+        self.local.warn("joint configuration", text);
     }
 }

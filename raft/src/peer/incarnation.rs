@@ -283,9 +283,10 @@ fn own_state(local: &LocalNode) -> IncarnationState {
 fn save_seen(local: &Arc<LocalNode>, id: NodeId) {
     let node = Arc::clone(local);
     local.lifecycle.tasks.spawn(async move {
-        let saved = blocking(move || node.incarnations.save_seen(id, node.directory.as_ref())).await;
+        let saving = Arc::clone(&node);
+        let saved = blocking(move || saving.incarnations.save_seen(id, saving.directory.as_ref())).await;
         if let Err(e) = saved {
-            tracing::warn!("failed to persist the incarnation of node {id}: {e}");
+            node.warn("incarnation", format!("failed to persist the incarnation of node {id}: {e}"));
         }
     });
 }

@@ -181,7 +181,7 @@ impl Batcher {
         let drafter = Arc::clone(&self.drafter);
         let draft = offload(cost, Priority::Normal, move || drafter.draft(batch, term)).await;
         // On failure the waiters are dropped, which wakes their callers.
-        draft.inspect_err(|e| tracing::error!("failed to propose commands: {e}")).ok()?
+        draft.inspect_err(|e| self.local.warn("proposal", format!("failed to propose commands: {e}"))).ok()?
     }
 
     fn finish(&self, hashes: &[u128], outcome: &ProposalOutcome<Proposed>) {

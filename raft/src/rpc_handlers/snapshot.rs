@@ -46,7 +46,8 @@ impl SnapshotRpc {
         match self.part(from, receiver, request).await {
             Ok(reply) => reply,
             Err(e) => {
-                tracing::warn!("failed to receive a snapshot from node {}: {e}", from.node_id);
+                let text = format!("failed to receive a snapshot from node {}: {e}", from.node_id);
+                self.local.warn("received snapshot", text);
                 if is_unsupported_version(&e) {
                     let me = self.local.id();
                     let text = format!("this node ({me}) has stopped following the leader: {e}");

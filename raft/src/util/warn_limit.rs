@@ -1,4 +1,4 @@
-//! Rate limiting for warnings that a peer can trigger at will: one line of each kind per 10 s.
+//! Rate limiting for warnings that a lasting fault repeats, or that a peer can trigger at will: one line of each kind per 10 s.
 
 use parking_lot::Mutex;
 use std::collections::HashMap;

@@ -15,6 +15,7 @@ mod distance;
 mod divergence;
 mod dns;
 mod handshake_alerts;
+mod lasting_faults;
 mod leader_changes;
 mod leaderless;
 mod limits;

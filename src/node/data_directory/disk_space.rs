@@ -1,5 +1,6 @@
 //! Monitors free space on the data directory's disk.
 
+use raft::WarnLimit;
 use raft::util::on_thread;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -29,8 +30,7 @@ impl SharedLevel {
         }
     }
 
-    /// Sets the level and returns whether it changed.
-    /// Changes the level for all clones.
+    /// Sets the level for all clones, and returns whether it changed.
     pub fn set(&self, level: SpaceLevel) -> bool {
         let byte = to_byte(level);
         self.0.swap(byte, Ordering::Relaxed) != byte
@@ -39,6 +39,7 @@ impl SharedLevel {
 
 /// Samples the free space until the task is dropped.
 pub(super) async fn watch(mut guard: DiskGuard, level: SharedLevel, free_bytes: Sender<Option<u64>>) {
+    let warnings = WarnLimit::new();
     loop {
         let sampling = on_thread(move || {
             let sampled = guard.sample();
@@ -62,7 +63,11 @@ pub(super) async fn watch(mut guard: DiskGuard, level: SharedLevel, free_bytes: 
             }
             // A deleted directory has an alert of its own.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-            Err(error) => tracing::warn!(%error, "failed to query free disk space"),
+            Err(error) => {
+                if let Some(held_back) = warnings.allow() {
+                    tracing::warn!(%error, held_back, "failed to query free disk space");
+                }
+            }
         }
         sleep(SAMPLE_INTERVAL).await;
     }

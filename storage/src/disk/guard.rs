@@ -92,6 +92,8 @@ pub struct DiskGuard {
     source: Arc<dyn SpaceSource>,
     reserve: ReserveFile,
     level: SpaceLevel,
+    /// Whether the last attempt to restore the reserve failed. Only the first failure in a row is logged.
+    restore_failed: bool,
 }
 
 impl DiskGuard {
@@ -110,7 +112,7 @@ impl DiskGuard {
         std::fs::create_dir_all(directory)?;
         let limits = limits.capped_to(source.space()?.total_bytes);
         let reserve = ReserveFile::open(directory.join(Self::RESERVE_FILE), limits.reserve_bytes)?;
-        let mut guard = Self { limits, source, reserve, level: SpaceLevel::Ok };
+        let mut guard = Self { limits, source, reserve, level: SpaceLevel::Ok, restore_failed: false };
         guard.sample()?;
         Ok(guard)
     }
@@ -132,8 +134,11 @@ impl DiskGuard {
         }
         self.level = self.next_level(self.usable_bytes(space));
         if self.level == SpaceLevel::Ok && self.reserve.missing_bytes() > 0 {
-            match self.reserve.restore() {
+            let restored = self.reserve.restore();
+            let is_known = std::mem::replace(&mut self.restore_failed, restored.is_err());
+            match restored {
                 Ok(()) => space = self.source.space()?,
+                Err(_) if is_known => {}
                 Err(error) => tracing::warn!("{error}"),
             }
         }

@@ -5,7 +5,7 @@ use std::io::{self, BufReader};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use storage::RouteInfo;
-use storage::backup::{self, BackupError, BackupHead};
+use storage::backup::{self, BackupError, BackupHead, Verified};
 use storage::files::{Files, SystemFiles};
 use storage::runtime::{Runtime, SystemRuntime};
 
@@ -43,8 +43,8 @@ impl PartialFile {
         Ok(Self { path, file })
     }
 
-    pub(crate) fn verify(&self) -> Result<(BackupHead, RouteInfo), BackupError> {
-        read(&self.path)
+    pub(crate) fn verify(&self) -> Result<Verified, BackupError> {
+        backup::verify(BufReader::new(File::open(&self.path)?))
     }
 
     /// Renames it durably. `destination` must be in the same directory.

@@ -6,7 +6,10 @@
 //! ```
 //!
 //! The chunks are snapshot chunks and end with the state hash. Each checksum (XXH3) is seeded with the
-//! previous one, which detects missing, reordered and foreign frames as well as flipped bits.
+//! previous one, which detects missing, reordered and foreign frames as well as flipped bits. The first seed is
+//! the format minus 1.
+//!
+//! A later format may change only the chunks, so that a backup job can [`verify`] what upgraded nodes send.
 
 use crate::route_info::{LoadError, Loader};
 use crate::snapshots::CHUNK_BYTES_MAX;
@@ -74,7 +77,7 @@ pub fn write(
     mut out: impl FnMut(Vec<u8>) -> io::Result<()>,
 ) -> io::Result<()> {
     out([&MAGIC[..], &BACKUP_FORMAT.to_le_bytes()].concat())?;
-    let mut checksum = 0;
+    let mut checksum = first_seed(BACKUP_FORMAT);
     for bytes in [format::encode(HEAD, head)].into_iter().chain(table.chunks()).chain([Ok(Vec::new())]) {
         let bytes = bytes.map_err(io::Error::other)?;
         let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
@@ -89,30 +92,63 @@ pub fn write(
 /// # Errors
 /// See [`BackupError`].
 pub fn read(source: impl Read) -> Result<(BackupHead, RouteInfo), BackupError> {
+    let Verified { head, table, .. } = verify(source)?;
+    Ok((head, table?))
+}
+
+/// A backup that is complete, and whose checksums are right.
+#[derive(Debug)]
+pub struct Verified {
+    /// Its format version.
+    pub format: u16,
+    /// Its header.
+    pub head: BackupHead,
+    /// Its tables, or why only a newer release can read them.
+    pub table: Result<RouteInfo, BackupError>,
+}
+
+/// Like [`read`], but also accepts a backup of a newer release.
+///
+/// # Errors
+/// See [`BackupError`].
+pub fn verify(source: impl Read) -> Result<Verified, BackupError> {
     let mut frames = Frames { source, offset: 0, frame_offset: 0, checksum: 0 };
     match frames.array() {
         Ok(MAGIC) => {}
         Err(error @ BackupError::Io(_)) => return Err(error),
         _ => return Err(BackupError::Foreign),
     }
-    let found = u16::from_le_bytes(frames.array()?);
-    if found != BACKUP_FORMAT {
-        return Err(BackupError::Format(found));
-    }
+    let format = u16::from_le_bytes(frames.array()?);
+    frames.checksum = first_seed(format);
     let head: BackupHead =
         format::decode(HEAD, &frames.next()?).map_err(|e| frames.damaged(&e.to_string()))?;
-    let mut loader = Loader::new();
+    let mut loading =
+        if format == BACKUP_FORMAT { Ok(Loader::new()) } else { Err(BackupError::Format(format)) };
     while let Some(chunk) = Some(frames.next()?).filter(|chunk| !chunk.is_empty()) {
-        loader.chunk(&chunk).map_err(Box::new)?;
+        let Ok(loader) = &mut loading else { continue };
+        match loader.chunk(&chunk) {
+            Err(newer @ (LoadError::Version { .. } | LoadError::Format { .. })) => {
+                loading = Err(Box::new(newer).into());
+            }
+            loaded => loaded.map_err(Box::new)?,
+        }
     }
     if frames.source.read(&mut [0])? > 0 {
         return Err(frames.damaged("unexpected data after the last frame"));
     }
-    let table = loader.finish().map_err(Box::new)?;
-    if table.revision() != Some(head.revision) {
+    let table = match loading {
+        Ok(loader) => Ok(loader.finish().map_err(Box::new)?),
+        Err(newer) => Err(newer),
+    };
+    if table.as_ref().is_ok_and(|table| table.revision() != Some(head.revision)) {
         return Err(frames.damaged("the revision of the tables does not match the header"));
     }
-    Ok((head, table))
+    Ok(Verified { format, head, table })
+}
+
+/// Makes the checksums cover the format, so that a flipped bit in it does not pass for a newer release.
+fn first_seed(format: u16) -> u64 {
+    u64::from(format).wrapping_sub(1)
 }
 
 /// Reads frames and verifies their checksums.
@@ -178,6 +214,17 @@ mod tests {
         (head, frames)
     }
 
+    /// Its chunks are in a format that this build does not know.
+    fn of_newer_release(format: u16) -> Vec<u8> {
+        let mut bytes = [&MAGIC[..], &format.to_le_bytes()].concat();
+        let mut checksum = first_seed(format);
+        for frame in [&format::encode(HEAD, &frames("v").0).unwrap()[..], &[9; 20], &[9; 30], &[]] {
+            checksum = XxHash3_64::oneshot_with_seed(checksum, frame);
+            bytes.extend([&(frame.len() as u32).to_le_bytes()[..], &checksum.to_le_bytes(), frame].concat());
+        }
+        bytes
+    }
+
     #[test]
     fn multi_chunk_backup_round_trips() {
         let value = "v".repeat(3 * CHUNK_BYTES_MAX);
@@ -188,16 +235,18 @@ mod tests {
 
     #[test]
     fn bit_flips_truncation_and_trailing_bytes_are_rejected() {
-        let bytes = frames("v").1.concat();
-        for at in 0..bytes.len() {
-            assert!(read(&bytes[..at]).is_err(), "truncated at {at}");
-            for bit in 0..8 {
-                let mut changed = bytes.clone();
-                changed[at] ^= 1 << bit;
-                assert!(read(&changed[..]).is_err(), "bit {bit} at {at}");
+        for bytes in [frames("v").1.concat(), of_newer_release(1), of_newer_release(2)] {
+            verify(&bytes[..]).unwrap();
+            for at in 0..bytes.len() {
+                assert!(verify(&bytes[..at]).is_err(), "truncated at {at}");
+                for bit in 0..8 {
+                    let mut changed = bytes.clone();
+                    changed[at] ^= 1 << bit;
+                    assert!(verify(&changed[..]).is_err(), "bit {bit} at {at}");
+                }
             }
+            assert!(verify(&[&bytes[..], &[0]].concat()[..]).is_err());
         }
-        assert!(read(&[&bytes[..], &[0]].concat()[..]).is_err());
     }
 
     #[test]
@@ -208,6 +257,6 @@ mod tests {
 
     #[test]
     fn newer_format_is_not_reported_as_corruption() {
-        assert!(matches!(read(&b"rnsback\n\x02\0"[..]), Err(BackupError::Format(2))));
+        assert!(matches!(read(&of_newer_release(2)[..]), Err(BackupError::Format(2))));
     }
 }

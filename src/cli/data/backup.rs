@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::Duration;
 use storage::RouteInfo;
-use storage::backup::{BACKUP_FORMAT, BackupHead};
+use storage::backup::{BACKUP_FORMAT, BackupHead, Verified};
 
 /// Timeout for each chunk of the response. A busy node hashes large tables before it sends them.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
@@ -147,16 +147,36 @@ pub(super) fn open(file: &Path) -> Result<(BackupHead, RouteInfo), Failure> {
 }
 
 pub(super) fn describe(file: &Path, head: &BackupHead, table: &RouteInfo) -> Report {
+    let mut report = describe_head(file, BACKUP_FORMAT, head);
+    report.add_tables(table);
+    report
+}
+
+fn describe_saved(file: &Path, Verified { format, head, table }: &Verified) -> Report {
+    if let Ok(table) = table {
+        return describe(file, head, table);
+    }
+    let mut report = describe_head(file, *format, head);
+    report.add("term", head.revision.term);
+    report.add("revision", head.revision.index);
+    report.note(format!(
+        "The file is complete and its checksums are right, but this command is too old to look inside. Use release {} \
+         or later to show or restore it.",
+        head.release
+    ));
+    report
+}
+
+fn describe_head(file: &Path, format: u16, head: &BackupHead) -> Report {
     let mut report = Report::default();
     report.add("file", file.to_string_lossy());
     report.add("bytes", fs::metadata(file).ok().map(|metadata| metadata.len()));
-    report.add("format", BACKUP_FORMAT);
+    report.add("format", format);
     report.add("madeAt", why::time(head.unix_ms));
     report.add("madeByNode", head.node_id);
     report.add("release", &*head.release);
     report.add("stale", head.stale);
     report.add("clusterId", format!("{:032x}", head.cluster_id));
-    report.add_tables(table);
     if head.stale {
         report.note("No leader confirmed this backup: it may be missing acknowledged changes.");
     }
@@ -165,15 +185,14 @@ pub(super) fn describe(file: &Path, head: &BackupHead, table: &RouteInfo) -> Rep
 
 async fn save_as(file: &Path, args: &Args) -> Result<Report, Failure> {
     backup_file::check_destination(file).map_err(Failure::arguments)?;
-    let (head, table) = save(file, |_| file.to_owned(), args).await?;
-    Ok(describe(file, &head, &table))
+    Ok(describe_saved(file, &save(file, |_| file.to_owned(), args).await?))
 }
 
 async fn save_into(dir: &Path, args: &Args) -> Result<Report, Failure> {
     let directory = BackupDirectory::open(dir)?;
-    let (head, table) = save(&directory.download_stem(), |head| directory.file_for(head), args).await?;
-    let mut report = describe(&directory.file_for(&head), &head, &table);
-    report.add("deleted", args.keep.map(|keep| directory.prune(&head, keep)).unwrap_or_default());
+    let saved = save(&directory.download_stem(), |head| directory.file_for(head), args).await?;
+    let mut report = describe_saved(&directory.file_for(&saved.head), &saved);
+    report.add("deleted", args.keep.map(|keep| directory.prune(&saved.head, keep)).unwrap_or_default());
     Ok(report)
 }
 
@@ -183,7 +202,7 @@ async fn save(
     stem: &Path,
     destination: impl FnOnce(&BackupHead) -> PathBuf,
     args: &Args,
-) -> Result<(BackupHead, RouteInfo), Failure> {
+) -> Result<Verified, Failure> {
     let unwritable = |error: io::Error| Failure::refused(format!("cannot write {}: {error}", stem.display()));
     let download = PartialFile::create(stem).map_err(unwritable)?;
     let path = routes::BACKUP.request(&BackupQuery { stale: args.stale }).target;
@@ -199,7 +218,7 @@ async fn save(
         http::download(address, &path, timeout, on_chunk).await?;
         download.verify().map_err(|error| Failure::refused(format!("invalid backup from {address}: {error}")))
     };
-    let (head, table) = args.target.first(fetch).await?;
-    download.store(&destination(&head)).map_err(unwritable)?;
-    Ok((head, table))
+    let saved = args.target.first(fetch).await?;
+    download.store(&destination(&saved.head)).map_err(unwritable)?;
+    Ok(saved)
 }

@@ -189,3 +189,63 @@ fn summaries_count_overrides_groups_and_history() {
     }
     assert!(stdout_of(&["backup", "show", FORMAT_1]).contains("address views        0"));
 }
+
+/// Returns the HTTP address of a node that sends this backup, and otherwise answers as `node` does.
+fn sending(node: &Node, backup: Vec<u8>) -> String {
+    use std::io::{BufRead, BufReader, Write};
+    let (listener, real) = (std::net::TcpListener::bind("127.0.0.1:0").unwrap(), node.http());
+    let address = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().map_while(Result::ok) {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+            let response = match head[0].split(' ').nth(1).unwrap() {
+                path if path.starts_with("/api/v1/backup") => {
+                    let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", backup.len());
+                    [head.as_bytes(), &backup].concat()
+                }
+                path => crate::process::get(&real, path).into_bytes(),
+            };
+            stream.write_all(&response).unwrap();
+        }
+    });
+    address
+}
+
+#[test]
+fn job_survives_an_upgrade_of_the_nodes() {
+    use storage::{Change, ClusterVersion, LogId};
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(&dir.path().join("data"), &[]);
+    let backups = dir.path().join("backups");
+    let (earlier, _) = back_up(&node, &backups, &[]);
+    let (mut head, mut table) = storage::backup::read(File::open(backups.join(&earlier)).unwrap()).unwrap();
+    head.revision = LogId { index: head.revision.index + 1, ..head.revision };
+    head.release = "9.0.0".into();
+    let change = Change::RaiseClusterVersion(ClusterVersion(ClusterVersion::KNOWN.0 + 1));
+    table.apply_entry(head.revision, &[storage::Command { origin: Default::default(), change }]);
+    let mut newer = Vec::new();
+    storage::backup::write(&head, &table, |frame| std::io::Write::write_all(&mut newer, &frame)).unwrap();
+    let job = |bytes: &[u8]| {
+        let http = sending(&node, bytes.to_vec());
+        run(&["backup", "--dir", backups.to_str().unwrap(), "--keep", "1", "--http", &http])
+    };
+
+    let mut flipped = newer.clone();
+    flipped[newer.len() - 20] ^= 1;
+    for damaged in [&newer[..newer.len() - 12], &flipped] {
+        assert!(String::from_utf8_lossy(&job(damaged).stderr).contains("damaged"));
+        assert_eq!(names_in(&backups), [earlier.clone()].into());
+    }
+    let output = job(&newer);
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        output.status.success() && said.contains("too old to look inside. Use release 9.0.0"),
+        "{output:?}"
+    );
+    let [name] = &Vec::from_iter(names_in(&backups))[..] else { panic!("{:?}", names_in(&backups)) };
+    let (file, restored) = (backups.join(name), dir.path().join("restored"));
+    assert_eq!(fs::read(&file).unwrap(), newer);
+    let (_, text) = failure_of(&["restore", file.to_str().unwrap(), "--data", restored.to_str().unwrap()]);
+    assert!(text.contains("needs cluster version"), "{text}");
+}

@@ -118,6 +118,9 @@ pub struct StatusView {
     /// Below cluster version 10, this node's `writeNetworks`, which the others compare with theirs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write_networks: Option<String>,
+    /// How many peer secrets the node accepts: 2 during a rotation. Absent for a node of 0.2.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer_secrets: Option<usize>,
     /// Certificate expiry times by purpose, in seconds since the Unix epoch.
     pub certificates_not_after: BTreeMap<String, u64>,
 }

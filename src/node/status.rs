@@ -79,6 +79,7 @@ impl RunningNode {
             acl_mode_inherited: access.is_inherited && has_own_policy,
             acl_open_reads: Some(policy.open_reads),
             write_networks: has_own_policy.then(|| policy.write_networks.to_string()),
+            peer_secrets: Some(self.credentials.peers.load().secrets.len()),
             certificates_not_after: self.credentials.certificate_ends().collect(),
             acknowledged,
             client_address: Some(addresses.client.to_string()),

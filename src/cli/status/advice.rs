@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 const VOTERS_MIN: usize = 3;
 
 pub(super) fn of(cluster: &ClusterView) -> Vec<String> {
-    promotions(cluster).chain(held_version(cluster)).collect()
+    promotions(cluster).chain(held_version(cluster)).chain(rotation(cluster)).collect()
 }
 
 fn promotions(cluster: &ClusterView) -> impl Iterator<Item = String> {
@@ -33,5 +33,20 @@ fn held_version(cluster: &ClusterView) -> impl Iterator<Item = String> {
             }
         };
         format!("clusterVersionMax={max} at node {} {effect}", ids.join(", "))
+    })
+}
+
+fn rotation(cluster: &ClusterView) -> Option<String> {
+    let statuses = cluster.nodes.iter().flat_map(|node| &node.status);
+    let ids: Vec<_> = statuses
+        .filter(|status| status.peer_secrets > Some(1))
+        .map(|status| status.node_id.to_string())
+        .collect();
+    (!ids.is_empty()).then(|| {
+        format!(
+            "the rotation of the peer secret is unfinished, so two secrets are valid at node {}; once the new one is the \
+             first line on all nodes, delete the old one (`raft-namesrv docs security`)",
+            ids.join(", ")
+        )
     })
 }

@@ -99,7 +99,9 @@ fn secret_is_rotated_live_and_the_old_one_is_then_rejected() {
             restart(nodes.pop().unwrap(), &format!("-DpeerSecretFile={}", files.write("of-third", before)));
         nodes.push(third);
         replicates(&nodes, &format!("step-{number}"));
-        healthy(&nodes[2]);
+        let advice = healthy(&nodes[2])["advice"].to_string();
+        let rotating = ["1, 2;", "1, 2, 3;", "3;"][number];
+        assert!(advice.contains(&format!("two secrets are valid at node {rotating}")), "{advice}");
     }
     files.write("of-third", OLD);
     let third = restart(nodes.pop().unwrap(), "");
@@ -107,7 +109,7 @@ fn secret_is_rotated_live_and_the_old_one_is_then_rejected() {
     until_alert(&third, "rejects this node's peer secret");
     assert_eq!(status(&third)["leader"], serde_json::Value::Null);
     files.write("of-third", NEW);
-    healthy(&third);
+    assert_eq!(healthy(&third)["advice"], serde_json::json!([]));
 }
 
 #[test]

@@ -6,6 +6,7 @@ use super::{Error, log_context};
 use crate::node::{Listeners, RunningNode};
 use crate::rocketmq_port::Port;
 use crate::run::{Launch, consensus_runtime};
+use crate::util::advice;
 use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
 use std::io;
@@ -123,5 +124,5 @@ fn run(
 }
 
 fn no_thread(error: io::Error) -> Error {
-    Error::Failed(format!("cannot start the node's threads: {error}"))
+    Error::Failed(advice::no_thread(&error))
 }

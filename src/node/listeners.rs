@@ -2,14 +2,17 @@
 
 use super::RunError;
 use crate::rocketmq_port::{ACCEPT_QUEUE, ClientPort, Port, dual_stack};
-use std::io;
+use rustix::io::Errno;
+use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use tokio::net::TcpListener;
 
 /// Who uses each port, and the setting that moves it.
-const CLIENTS: [&str; 2] = ["brokers and clients", "listenPort (--listen)"];
+const CLIENTS: [&str; 2] = ["brokers and clients", "bindAddress and listenPort (--listen)"];
 const PEERS: [&str; 2] = ["the other nodes", "peerListen (--peer-listen)"];
 const HTTP: [&str; 2] = ["HTTP", "httpListen (--http-listen)"];
+
+const PRIVILEGED_PORTS: u16 = 1024;
 
 /// A node's bound ports.
 #[derive(Debug)]
@@ -53,7 +56,27 @@ fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 fn refusal([users, setting]: [&str; 2], address: SocketAddr, error: &io::Error) -> RunError {
-    RunError::Listen(format!("for {users} on {address}: {error}; to move this port, set {setting}"))
+    let advice = match (error.kind(), Errno::from_io_error(error)) {
+        (ErrorKind::AddrInUse, _) => {
+            format!("stop the program that has this port; to move this port, set {setting}")
+        }
+        (ErrorKind::AddrNotAvailable, _) => format!(
+            "{} is not an address of this host: set {setting} to one that is, or to 0.0.0.0",
+            address.ip()
+        ),
+        (ErrorKind::PermissionDenied, _) if address.port() < PRIVILEGED_PORTS => {
+            format!(
+                "a port below {PRIVILEGED_PORTS} needs root or CAP_NET_BIND_SERVICE; to move this port, set {setting}"
+            )
+        }
+        (ErrorKind::PermissionDenied, _) => {
+            "a security module such as SELinux forbids it: allow this port there".to_owned()
+        }
+        (_, Some(Errno::AFNOSUPPORT)) => format!("this host has no IPv6: set {setting} to an IPv4 address"),
+        (_, Some(Errno::MFILE)) => "raise `ulimit -n`".to_owned(),
+        _ => format!("check {setting}"),
+    };
+    RunError::Listen(format!("for {users} on {address}: {error}; {advice}"))
 }
 
 #[cfg(test)]
@@ -68,5 +91,19 @@ mod tests {
         let refused = Listeners::bind(any, at, any).err().unwrap().to_string();
         assert!(refused.starts_with(&format!("cannot listen: for the other nodes on {at}: ")), "{refused}");
         assert!(refused.ends_with("set peerListen (--peer-listen)"), "{refused}");
+    }
+
+    #[test]
+    fn only_a_fault_of_the_port_advises_another_port() {
+        for (errno, port, cure) in [
+            (Errno::ADDRNOTAVAIL, 9876, "192.0.2.1 is not an address of this host"),
+            (Errno::ACCESS, 80, "CAP_NET_BIND_SERVICE"),
+            (Errno::ACCESS, 9876, "SELinux"),
+            (Errno::AFNOSUPPORT, 9876, "no IPv6"),
+            (Errno::MFILE, 9876, "ulimit -n"),
+        ] {
+            let text = refusal(CLIENTS, ([192, 0, 2, 1], port).into(), &errno.into()).to_string();
+            assert!(text.contains(cure) && text.contains("move this port") == (port == 80), "{text}");
+        }
     }
 }

@@ -13,12 +13,13 @@ use crate::cli::{
 };
 use crate::node::logging::{self, LogFormat};
 use crate::tools::{bench, chaos, dev, play};
-use crate::util::dns;
 use crate::util::printable::{Keep, printable};
+use crate::util::{advice, dns};
 use clap::{CommandFactory, Parser, Subcommand};
 use invocation::StartError;
 use std::io::{self, Write};
 use std::process::ExitCode;
+use tokio::runtime::Runtime;
 
 /// A replicated nameserver for Apache RocketMQ.
 #[derive(Debug, Parser)]
@@ -121,9 +122,9 @@ pub fn main() -> ExitCode {
         }
         Err(StartError::Identity(why)) => return report_failure(&Failure::arguments(why)),
     };
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let runtime = match runtime_for(&command) {
         Ok(runtime) => runtime,
-        Err(error) => return report_failure(&Failure::refused(format!("cannot start the runtime: {error}"))),
+        Err(why) => return report_failure(&Failure::refused(why)),
     };
     let result = runtime.block_on(run(command));
     // Blocking work that hangs (a resolver, a disk) must not keep the process alive.
@@ -131,6 +132,17 @@ pub fn main() -> ExitCode {
     let exit_code = result.map_or_else(|failure| report_failure(&failure), |()| ExitCode::SUCCESS);
     logging::file::flush();
     exit_code
+}
+
+fn runtime_for(command: &Command) -> Result<Runtime, String> {
+    let no_thread = |error| advice::no_thread(&error);
+    raft::util::try_threads(1).map_err(no_thread)?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| format!("cannot start the runtime: {error}"))?;
+    if matches!(command, Command::Serve(_)) {
+        raft::util::try_threads(serve::THREADS_MIN).map_err(no_thread)?;
+    }
+    Ok(runtime)
 }
 
 async fn run(command: Command) -> Result<(), Failure> {

@@ -26,6 +26,9 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 pub(super) const DATA_VARIABLE: &str = "RAFT_NAMESRV_DATA";
+/// What a node needs beside the runtime's workers: a thread each for stderr, consensus, the Raft log and the disk
+/// watchdog, and one for the blocking work of each runtime.
+pub(super) const THREADS_MIN: usize = 6;
 
 /// Flags of `serve`. They override the `-c` file.
 #[derive(Debug, clap::Args)]

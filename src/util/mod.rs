@@ -1,6 +1,7 @@
 //! General utilities that know nothing of RocketMQ or Raft.
 
 pub(crate) mod address;
+pub(crate) mod advice;
 pub(crate) mod budget;
 pub(crate) mod counter;
 pub(crate) mod dns;

@@ -50,7 +50,7 @@ impl Line {
 pub(crate) fn read(path: &Path, bytes_max: u64) -> Result<Vec<Line>, String> {
     let bytes = std::fs::File::open(path).and_then(|file| read_bounded(file, bytes_max));
     let source = path.to_string_lossy();
-    lines(&source, &bytes.map_err(|error| format!("cannot read {source}: {error}"))?)
+    lines(&source, &bytes.map_err(|error| super::advice::unreadable(path, &error))?)
 }
 
 /// Reads to the end of `file`. Fails if it is larger than `bytes_max`.

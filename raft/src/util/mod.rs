@@ -21,5 +21,5 @@ pub use offload::{Cost, Priority, background, blocking, offload};
 pub use slow_log::SlowLog;
 pub use supervisor::Supervisor;
 pub use tasks::{join_all, spawn};
-pub use threads::{on_thread, try_thread};
+pub use threads::{on_thread, try_thread, try_threads};
 pub use warn_limit::{WarnLimit, WarnLimits};

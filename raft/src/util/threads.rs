@@ -31,6 +31,19 @@ pub fn try_thread() -> io::Result<()> {
     std::thread::Builder::new().spawn(|| ()).map(drop)
 }
 
+/// Checks that `count` more threads can run at once. Tokio and other libraries panic or hang without theirs.
+///
+/// # Errors
+/// See [`try_thread`].
+pub fn try_threads(count: usize) -> io::Result<()> {
+    let gate = parking_lot::RwLock::new(());
+    std::thread::scope(|scope| {
+        let _closed = gate.write();
+        (0..count)
+            .try_for_each(|_| std::thread::Builder::new().spawn_scoped(scope, || drop(gate.read())).map(drop))
+    })
+}
+
 /// Runs `work` on a blocking thread. Waits while no thread can be started.
 ///
 /// # Errors

@@ -2,6 +2,8 @@
 
 use super::own_files::Kind;
 use crate::node::RunError;
+use crate::util::advice;
+use rustix::io::Errno;
 use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
@@ -49,19 +51,42 @@ pub(crate) fn give_to_owner_of(model: &Path, path: &Path) -> io::Result<()> {
 
 /// Classifies a file system error. A permission or path problem needs the operator to act; anything else is a
 /// disk failure.
-pub(super) fn explain(path: &Path, kind: ErrorKind, error: String) -> RunError {
-    match kind {
-        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem | ErrorKind::NotADirectory => {
+pub(super) fn explain(path: &Path, source: &io::Error, error: String) -> RunError {
+    let file = path.ancestors().find(|part| part.exists()).filter(|part| !part.is_dir());
+    let advice = match source.kind() {
+        _ if let Some(link) = advice::broken_link(path) => link,
+        _ if let Some(file) = file => format!("{} is a file: give --data a directory", file.display()),
+        ErrorKind::PermissionDenied => {
             let user = rustix::process::geteuid().as_raw();
-            RunError::Refused(format!(
-                "data directory {} cannot be used: {error}; it and the node's files in it must belong to the user of this process \
-                 (uid {user}) and be on a writable file system: change the owner (chown -R, unless other programs have files \
-                 there), or use a different --data",
-                path.display()
-            ))
+            match path.exists() {
+                true => format!(
+                    "it and the node's files in it must belong to the user of this process (uid {user}): change the owner \
+                     (chown -R, unless other programs have files there), or use a different --data"
+                ),
+                false => format!(
+                    "the user of this process (uid {user}) may not create or reach it: create it for that user, in a \
+                     directory that it may enter, or use a different --data"
+                ),
+            }
         }
-        _ => RunError::Failed(error),
-    }
+        ErrorKind::ReadOnlyFilesystem => {
+            "remount it for writing (systemd: list it in ReadWritePaths=, Docker: mount a \
+                                          volume there), or use a different --data"
+                .to_owned()
+        }
+        ErrorKind::NotADirectory => "move the file away that is in the place of a directory".to_owned(),
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
+            return RunError::Failed(format!(
+                "{error}; free space or inodes on that disk, or raise the quota"
+            ));
+        }
+        _ if Errno::from_io_error(source) == Some(Errno::NOLCK) => {
+            "its file system has no locks: use a directory on a local disk".to_owned()
+        }
+        _ if Errno::from_io_error(source) == Some(Errno::LOOP) => "correct the link".to_owned(),
+        _ => return RunError::Failed(error),
+    };
+    RunError::Refused(format!("data directory {} cannot be used: {error}; {advice}", path.display()))
 }
 
 #[cfg(test)]
@@ -72,17 +97,17 @@ mod tests {
 
     #[test]
     fn permission_errors_are_refusals_and_disk_errors_are_failures() {
-        let path = Path::new("/var/lib/ns");
-        for kind in [ErrorKind::PermissionDenied, ErrorKind::ReadOnlyFilesystem] {
-            let RunError::Refused(text) = explain(path, kind, "cannot create x".into()) else { panic!() };
-            assert!(
-                text.contains("/var/lib/ns") && text.contains("cannot create x") && text.contains("chown"),
-                "{text}"
-            );
+        let dir = tempfile::tempdir().unwrap();
+        let explained = |errno: Errno| explain(dir.path(), &errno.into(), "cannot create x".into());
+        for (errno, cure) in
+            [(Errno::ACCESS, "chown"), (Errno::ROFS, "remount"), (Errno::NOLCK, "local disk")]
+        {
+            let RunError::Refused(text) = explained(errno) else { panic!("{errno}") };
+            assert!(text.contains("cannot create x") && text.contains(cure), "{text}");
+            assert_eq!(text.contains("chown"), errno == Errno::ACCESS, "{text}");
         }
-        for kind in [ErrorKind::StorageFull, ErrorKind::Other] {
-            assert!(matches!(explain(path, kind, "x".into()), RunError::Failed(text) if text == "x"));
-        }
+        assert!(matches!(explained(Errno::NOSPC), RunError::Failed(text) if text.contains("free space")));
+        assert!(matches!(explained(Errno::IO), RunError::Failed(text) if text == "cannot create x"));
     }
 
     #[test]

@@ -217,24 +217,20 @@ impl OpenedFiles {
 fn guard(path: &Path, space: SpaceLimits) -> Result<DiskGuard, RunError> {
     let source = Arc::new(FileSystemSpace::new(PathBuf::from(path)));
     DiskGuard::open(path, space, source).map_err(|error| {
-        access::explain(
-            path,
-            error.kind(),
-            format!("cannot check the disk space of {}: {error}", path.display()),
-        )
+        access::explain(path, &error, format!("cannot check the disk space of {}: {error}", path.display()))
     })
 }
 
 fn refused(path: &Path, error: OpenError) -> RunError {
     match &error {
-        OpenError::Io { source, .. } => access::explain(path, source.kind(), error.to_string()),
+        OpenError::Io { source, .. } => access::explain(path, source, error.to_string()),
         _ => RunError::Refused(error.to_string()),
     }
 }
 
 fn snapshots_refused(path: &Path, error: SnapshotError) -> RunError {
     match &error {
-        SnapshotError::Io { source, .. } => access::explain(path, source.kind(), error.to_string()),
+        SnapshotError::Io { source, .. } => access::explain(path, source, error.to_string()),
         _ => RunError::Refused(error.to_string()),
     }
 }

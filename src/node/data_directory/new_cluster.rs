@@ -197,11 +197,7 @@ fn rename(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 fn failed(path: &Path, error: &io::Error) -> RunError {
-    access::explain(
-        path,
-        error.kind(),
-        format!("cannot write a new cluster into {}: {error}", path.display()),
-    )
+    access::explain(path, error, format!("cannot write a new cluster into {}: {error}", path.display()))
 }
 
 #[cfg(test)]

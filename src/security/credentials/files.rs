@@ -5,7 +5,7 @@ use super::options::TlsFiles;
 use super::pem::{self, Block};
 use super::tls::signing_key;
 use crate::limits::CREDENTIALS_FILE_BYTES_MAX;
-use crate::util::text;
+use crate::util::{advice, text};
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::sign::CertifiedKey;
@@ -53,8 +53,11 @@ impl Reader {
     pub(crate) fn private(&mut self, path: &str) -> Result<Secret, String> {
         let (bytes, mode) = self.read(path)?;
         if mode & FORBIDDEN_MODE_BITS != 0 {
+            // After the chmod alone, the node might be unable to read it.
+            let owner =
+                advice::other_owner(path.as_ref()).map_or_else(String::new, |it| format!(". Also, {it}"));
             return Err(format!(
-                "{path} has mode {mode:04o}, so other users can read or change it; run chmod 600 or 640"
+                "{path} has mode {mode:04o}, so other users can read or change it; run chmod 600 or 640{owner}"
             ));
         }
         Ok(bytes)
@@ -155,7 +158,7 @@ pub(crate) fn read(path: &str) -> Result<Content, String> {
         let mode = file.metadata()?.permissions().mode() & 0o7777;
         Ok((Secret::new(text::read_bounded(file, CREDENTIALS_FILE_BYTES_MAX)?), mode))
     };
-    read().map_err(|error: io::Error| format!("cannot read {path}: {error}"))
+    read().map_err(|error: io::Error| advice::unreadable(path.as_ref(), &error))
 }
 
 fn decrypt(der: &[u8], password: &[u8]) -> Result<PrivateKeyDer<'static>, String> {

@@ -2,31 +2,14 @@
 
 use crate::client::{Client, registration, request};
 use crate::operator::{alerted, healthy, until_prints};
-use crate::process::{Node, command_for, status, until};
+use crate::process::{Node, command_for, status, unprivileged, unprivileged_serve, until};
 use raft_namesrv::test_kit::wire::codes::request as code;
-use std::fs::{self, File};
+use std::fs;
 use std::net::TcpStream;
-use std::os::unix::fs::PermissionsExt;
-use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::Command;
-
-/// Root is exempt from the thread limit.
-fn unprivileged(program: &str) -> Command {
-    let mut command = command_for(program);
-    if rustix::process::geteuid().is_root() {
-        command.uid(65_534).gid(65_534);
-    }
-    command
-}
 
 fn start(dir: &Path) -> Node {
-    fs::set_permissions(dir, fs::Permissions::from_mode(0o777)).unwrap();
-    // That user may be unable to enter the checkout, so it gets the binary as an open file.
-    let mut command = unprivileged("/proc/self/fd/0");
-    command.arg0("raft-namesrv").stdin(File::open(env!("CARGO_BIN_EXE_raft-namesrv")).unwrap());
-    command.args(["serve", "--listen", "127.0.0.1:0", "--data", "data"]).current_dir(dir);
-    let node = Node::spawn(command);
+    let node = Node::spawn(unprivileged_serve(dir, &[]));
     node.boot_line();
     node
 }

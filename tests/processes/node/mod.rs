@@ -2,6 +2,7 @@
 
 mod dns;
 mod drop_in;
+mod failed_starts;
 mod graceful_stop;
 mod javas_home;
 mod log_file;

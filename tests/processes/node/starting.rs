@@ -51,7 +51,7 @@ fn uncreatable_data_directory_is_exit_code_1() {
     let data = "/sys/raft-namesrv";
     let (code, text) = failure_of(&["serve", "--data", data, "--listen", "127.0.0.1:0"]);
     assert_eq!(code, 1, "{text}");
-    assert!(text.contains(data) && text.contains("must belong to the user"), "{text}");
+    assert!(text.contains(data) && text.contains("use a different --data"), "{text}");
 }
 
 #[test]

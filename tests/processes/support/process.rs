@@ -4,6 +4,8 @@ pub(crate) use super::ports::free_address;
 use super::ports::reserve_ports;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::str::FromStr;
@@ -557,4 +559,25 @@ pub(crate) fn follow(pipe: impl Read + Send + 'static) -> Receiver<String> {
         }
     });
     receiver
+}
+
+/// Root is exempt from limits and permissions.
+pub(crate) fn unprivileged(program: &str) -> Command {
+    let mut command = command_for(program);
+    if rustix::process::geteuid().is_root() {
+        command.uid(65_534).gid(65_534);
+    }
+    command
+}
+
+/// Returns `serve` for such a user, with its data below `dir`. `wrapper` is a command that runs it.
+pub(crate) fn unprivileged_serve(dir: &Path, wrapper: &[&str]) -> Command {
+    std::fs::set_permissions(dir, std::fs::Permissions::from_mode(0o777)).unwrap();
+    // That user may be unable to enter the checkout, so it gets the binary as an open file.
+    let words =
+        [wrapper, &["/proc/self/fd/0", "serve", "--listen", "127.0.0.1:0", "--data", "data"]].concat();
+    let mut command = unprivileged(words[0]);
+    command.args(&words[1..]).current_dir(dir);
+    command.stdin(std::fs::File::open(env!("CARGO_BIN_EXE_raft-namesrv")).unwrap());
+    command
 }

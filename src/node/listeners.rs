@@ -31,10 +31,16 @@ impl Listeners {
     /// # Errors
     /// A port is in use, or its address does not belong to this host. The message names the port.
     pub fn bind(clients: SocketAddr, peers: SocketAddr, http: SocketAddr) -> Result<Self, RunError> {
+        Self::try_bind([clients, peers, http]).map_err(|(_, error)| error)
+    }
+
+    /// Like [`Listeners::bind`], but also returns the kind of the system's error.
+    pub(crate) fn try_bind([clients, peers, http]: [SocketAddr; 3]) -> Result<Self, (ErrorKind, RunError)> {
+        let failed = |users, address| move |error: io::Error| (error.kind(), refusal(users, address, &error));
         Ok(Self {
-            clients: Port::bind(clients).map_err(|error| refusal(CLIENTS, clients, &error))?,
-            peers: listen(peers).map_err(|error| refusal(PEERS, peers, &error))?,
-            http: Some(listen(http).map_err(|error| refusal(HTTP, http, &error))?),
+            clients: Port::bind(clients).map_err(failed(CLIENTS, clients))?,
+            peers: listen(peers).map_err(failed(PEERS, peers))?,
+            http: Some(listen(http).map_err(failed(HTTP, http))?),
         })
     }
 

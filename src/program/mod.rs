@@ -6,6 +6,7 @@ mod invocation;
 mod man;
 mod probe;
 mod serve;
+mod signals;
 
 use crate::cli::{
     Failure, alerts, brokers, compare, controller, data, debug, docs, drain, identity, kv, members, output,

@@ -1,5 +1,6 @@
 //! `serve`: runs a node.
 
+use super::signals;
 use crate::cli::target::Addresses;
 use crate::cli::{Failure, identity, output};
 use crate::config::{
@@ -18,12 +19,9 @@ use crate::util::text;
 use raft::NodeId;
 use raft::util::{on_thread, spawn};
 use rustix::fs::Mode;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
-use tokio_util::task::AbortOnDropHandle;
 
 pub(super) const DATA_VARIABLE: &str = "RAFT_NAMESRV_DATA";
 /// What a node needs beside the runtime's workers: a thread each for stderr, consensus, the Raft log and the disk
@@ -109,6 +107,8 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
 async fn serve(args: Args) -> Result<(), Failure> {
     let print = args.print;
     let log_format = args.log_format;
+    let no_signals = |error| Failure::refused(format!("cannot handle signals: {error}"));
+    signals::ignore_harmless().map_err(no_signals)?;
     let (is_default_command, is_drop_in) = (args.is_default_of_image(), args.is_drop_in);
     let (mut config, variables) = args.config()?;
     // `dev` and `chaos` know where their nodes' files are.
@@ -147,13 +147,17 @@ async fn serve(args: Args) -> Result<(), Failure> {
             log_format,
         );
     }
-    let _ignoring = ignore_hangups().map_err(|e| Failure::refused(format!("cannot ignore SIGHUP: {e}")))?;
+    let mut stop = signals::Stop::listen().map_err(no_signals)?;
     launch.log_warnings();
     check_variables(variables, &launch.config.node.data).map_err(Failure::refused)?;
     log_settings(&launch.config)?;
-    let listeners = launch.bind()?;
+    let listeners = tokio::select! {
+        biased;
+        () = stop.received() => return Ok(()),
+        bound = launch.bind_when_free() => bound?,
+    };
     let serialization = launch.config.node.server.serialization;
-    let running = launch.run(listeners, raise_open_files(), crate::cli::stop_signal(), |running| {
+    let running = launch.run(listeners, raise_open_files(), stop.received(), |running| {
         spawn(print_boot_line(running.server.listening(), serialization, log_format));
     });
     Ok(running.await?)
@@ -206,17 +210,6 @@ fn log_settings(config: &Config) -> Result<(), Failure> {
     tracing::info!("starting raft-namesrv {}{}", env!("CARGO_PKG_VERSION"), listed(false));
     tracing::debug!("settings at their defaults:{}", listed(true));
     Ok(())
-}
-
-/// Ignores SIGHUP, which would otherwise kill the node when a terminal closes or a script requests a reload.
-fn ignore_hangups() -> io::Result<AbortOnDropHandle<()>> {
-    let mut hangups = signal(SignalKind::hangup())?;
-    let ignoring = async move {
-        while hangups.recv().await.is_some() {
-            tracing::info!("SIGHUP is ignored: settings are read only at startup");
-        }
-    };
-    Ok(AbortOnDropHandle::new(spawn(ignoring)))
 }
 
 impl Args {

@@ -7,9 +7,20 @@ use super::jobs::pod::{self, Pod};
 use super::open_files::fit_open_files;
 use crate::client::Identity;
 use crate::config::Config;
+use crate::node::data_directory::is_in_use;
 use crate::node::{Listeners, RunError, RunningNode};
 use crate::util::paths;
+use std::io::ErrorKind;
+use std::sync::Once;
+use std::time::Duration;
 use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep};
+
+/// How long a start waits for a node on the same data directory. A graceful stop takes up to about half of that.
+const NODE_WAIT: Duration = Duration::from_secs(10);
+/// How long it waits for a port of any other program, such as a Java nameserver that is stopping.
+const PORT_WAIT: Duration = Duration::from_secs(3);
+const WAIT_PAUSE: Duration = Duration::from_millis(50);
 
 /// A node whose settings are validated and whose id is final.
 pub(crate) struct Launch {
@@ -43,6 +54,34 @@ impl Launch {
 
     pub(crate) fn bind(&self) -> Result<Listeners, RunError> {
         Listeners::bind(self.config.listen, self.config.peer_listen, self.config.http_listen)
+    }
+
+    /// Like [`Launch::bind`], but first waits for a predecessor that is stopping. Start scripts for Java do not wait,
+    /// since a new JVM is slow enough. A process that keeps running causes the usual errors afterward.
+    pub(crate) async fn bind_when_free(&self) -> Result<Listeners, RunError> {
+        let (Config { listen, peer_listen, http_listen, node, .. }, begun) = (&self.config, Instant::now());
+        if is_in_use(&node.data) {
+            tracing::info!(
+                "waiting up to {} s for another process to leave the data directory",
+                NODE_WAIT.as_secs()
+            );
+        }
+        while is_in_use(&node.data) && begun.elapsed() < NODE_WAIT {
+            sleep(WAIT_PAUSE).await;
+        }
+        let until = (Instant::now() + PORT_WAIT).min(begun + NODE_WAIT);
+        let notice = Once::new();
+        loop {
+            match Listeners::try_bind([*listen, *peer_listen, *http_listen]) {
+                Err((ErrorKind::AddrInUse, _)) if Instant::now() < until => {
+                    notice.call_once(|| {
+                        tracing::info!("a port is taken; waiting up to {} s", PORT_WAIT.as_secs())
+                    });
+                    sleep(WAIT_PAUSE).await;
+                }
+                bound => return bound.map_err(|(_, error)| error),
+            }
+        }
     }
 
     /// Like [`super::run`]. `open_files` is the process's open-file limit.

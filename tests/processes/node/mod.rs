@@ -10,4 +10,5 @@ mod ordinary_hosts;
 mod own_files;
 mod serving;
 mod settings;
+mod start_scripts;
 mod starting;

@@ -30,6 +30,17 @@ impl GivenSettings {
         let edited = self.invalid.iter().find(|(key, _)| earlier.get(key) != self.lines.get(key));
         edited.map_or(Ok(()), |(_, why)| Err(format!("{why}; correct the value")))
     }
+
+    /// Refuses each invalid value for which only the tables could tell whether it was edited. They cannot be read beside
+    /// a running node.
+    pub(crate) fn check_without_tables(&self) -> Result<(), String> {
+        let unclear = self.invalid.first().filter(|_| matches!(self.news, News::FirstRecord(_)));
+        unclear.map_or(Ok(()), |(_, why)| {
+            Err(format!(
+                "{why}; correct the value. Only a node that had it at its last start would start with it"
+            ))
+        })
+    }
 }
 
 /// What a start adds to the record, which is a JSON object with the last value of each key.

@@ -173,9 +173,14 @@ impl NodeBuilder {
     }
 
     pub(super) async fn prepare(&self) -> Result<Launch, Error> {
-        let config = self.config().map_err(Error::Invalid)?;
+        let mut config = self.config().map_err(Error::Invalid)?;
         let identity = super::nameservers::identity(&self.client)?;
-        Ok(Launch::prepare(config, identity).await?)
+        let checked = Launch::check(&mut config, identity);
+        // An unrecognized setting is often the cause, so include the warnings.
+        let mut launch =
+            checked.map_err(|why| Error::Invalid([config.warnings, vec![why]].concat().join("\n")))?;
+        launch.choose_id().await;
+        Ok(launch)
     }
 
     pub(super) fn config(&self) -> Result<Config, String> {

@@ -44,6 +44,15 @@ impl Listeners {
         })
     }
 
+    /// Checks that the addresses are this host's. It binds other ports for that, since a running node has these.
+    pub(crate) fn rehearse(addresses: [SocketAddr; 3]) -> Result<(), RunError> {
+        [CLIENTS, PEERS, HTTP].into_iter().zip(addresses).try_for_each(|(users, address)| {
+            let mut any_port = address;
+            any_port.set_port(0);
+            Port::bind(any_port).map(drop).map_err(|error| refusal(users, address, &error))
+        })
+    }
+
     /// Takes over ports that are already bound.
     pub(crate) fn on([clients, peers, http]: [Port; 3]) -> Result<Self, RunError> {
         let open =

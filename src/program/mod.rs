@@ -1,6 +1,7 @@
 //! The program's entry point: the table of subcommands, their help, and `serve`. The other commands are in
 //! [`cli`](crate::cli) and [`tools`](crate::tools).
 
+mod check;
 mod help;
 mod invocation;
 mod man;

@@ -1,20 +1,19 @@
 //! `serve`: runs a node.
 
+use super::check::Given;
 use super::signals;
 use crate::cli::target::Addresses;
-use crate::cli::{Failure, identity, output};
+use crate::cli::{Failure, output};
 use crate::config::{
-    Config, Flags, Members, PropertiesFile, check_listen, check_unknown, near_miss, parse_advertised,
-    parse_listen, parse_node_id, parse_serialization, settings_help, take_environment, take_java_options,
+    Config, Flags, Members, PropertiesFile, check_listen, parse_advertised, parse_listen, parse_node_id,
+    parse_serialization, settings_help, take_environment, take_java_options,
 };
-use crate::node::data_directory::has_cluster;
 use crate::node::data_directory::image;
 use crate::node::logging::{self, LogFormat, Stream};
-use crate::remoting::protocol::properties;
 use crate::remoting::wire::Serialization;
 use crate::rocketmq_port::Listening;
-use crate::run::Launch;
 use crate::run::open_files::raise_open_files;
+use crate::util::paths::absolute;
 use crate::util::text;
 use raft::NodeId;
 use raft::util::{on_thread, spawn};
@@ -44,6 +43,9 @@ pub(crate) struct Args {
     /// Print this node's settings, and the cluster settings that it was given, in properties format and exit
     #[arg(short = 'p', long = "print-config")]
     print: bool,
+    /// Check whether the node would start, also while it runs, and exit with the code of that start; run it as the node's user
+    #[arg(long, conflicts_with = "print")]
+    check: bool,
     /// ID of this node, 1 or higher [default: 1, or the ID of the only member]
     #[arg(long, env = "RAFT_NAMESRV_NODE_ID", value_name = "N", value_parser = unquoted(parse_node_id))]
     node_id: Option<NodeId>,
@@ -105,11 +107,9 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
 }
 
 async fn serve(args: Args) -> Result<(), Failure> {
-    let print = args.print;
-    let log_format = args.log_format;
-    let no_signals = |error| Failure::refused(format!("cannot handle signals: {error}"));
+    let Args { print, check, log_format, is_drop_in, .. } = args;
     signals::ignore_harmless().map_err(no_signals)?;
-    let (is_default_command, is_drop_in) = (args.is_default_of_image(), args.is_drop_in);
+    let is_default_command = args.is_default_of_image();
     let (mut config, variables) = args.config()?;
     // `dev` and `chaos` know where their nodes' files are.
     if !crate::tools::child::is_child() {
@@ -117,44 +117,44 @@ async fn serve(args: Args) -> Result<(), Failure> {
         config.node.data = data;
         config.warnings.extend(warning);
     }
-    config.take_java_kv_file(is_drop_in).map_err(Failure::refused)?;
-    if print {
-        if let Err(why) = config.check_start() {
-            config.warnings.push(format!("a node would not start: {why}"));
-        }
-        for warning in &config.warnings {
-            output::warning(warning);
-        }
-        let of_node = config.shown();
-        let of_node = of_node.iter().map(|(key, value)| (*key, value.as_str()));
-        let of_cluster = config.replicated.iter().map(|(key, value)| (&**key, &**value));
-        let file = properties::write(of_node.chain(of_cluster));
-        return Ok(output::text(String::from_utf8_lossy(&file).trim_end_matches('\n'))?);
+    let given = Given { config, variables, is_drop_in };
+    match (print, check) {
+        (true, _) => given.print(),
+        (_, true) => given.report(),
+        _ => start(given, log_format).await,
     }
-    let mut launch = Launch::prepare(config, identity::get().clone()).await?;
-    launch.host.is_temporary = crate::tools::child::has_temporary_data();
-    let _logging = logging::start(log_format, launch.config.node.node_id).map_err(Failure::arguments)?;
+}
+
+async fn start(mut given: Given, log_format: LogFormat) -> Result<(), Failure> {
+    let Config { node, log_file, .. } = &given.config;
+    let _logging = logging::start(log_format, node.node_id).map_err(Failure::arguments)?;
     // Make new files private: the log contains everything that brokers and operators have written.
     let umask = rustix::process::umask(Mode::RWXG | Mode::RWXO);
-    let node = &launch.config.node;
     // The nodes of `dev` and `chaos` may have inherited the setting of a real one.
-    if !launch.config.log_file.is_empty() && !crate::tools::child::is_child() {
+    if !log_file.is_empty() && !crate::tools::child::is_child() {
         #[allow(clippy::useless_conversion, reason = "a mode has 16 bits on macOS")]
         logging::file::start(
-            launch.config.log_file.as_ref(),
-            &node.data,
+            log_file.as_ref(),
+            &absolute(&node.data),
             umask.as_raw_mode().into(),
             log_format,
         );
     }
     let mut stop = signals::Stop::listen().map_err(no_signals)?;
-    launch.log_warnings();
-    check_variables(variables, &launch.config.node.data).map_err(Failure::refused)?;
-    log_settings(&launch.config)?;
+    let checked = given.check();
+    given.config.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    let mut launch = checked?;
+    launch.host.is_temporary = crate::tools::child::has_temporary_data();
+    let binding = async {
+        launch.choose_id().await;
+        logging::set_node(launch.config.node.node_id);
+        log_settings(&launch.config)?;
+        Ok::<_, Failure>(launch.bind_when_free().await?)
+    };
     let listeners = tokio::select! {
         biased;
         () = stop.received() => return Ok(()),
-        bound = launch.bind_when_free() => bound?,
+        bound = binding => bound?,
     };
     let serialization = launch.config.node.server.serialization;
     let running = launch.run(listeners, raise_open_files(), stop.received(), |running| {
@@ -163,22 +163,8 @@ async fn serve(args: Args) -> Result<(), Failure> {
     Ok(running.await?)
 }
 
-/// Given the variables that match no setting, reports those that match no flag either, as likely typos.
-fn check_variables(mut variables: Vec<String>, data: &Path) -> Result<(), String> {
-    fn reads(command: &clap::Command, name: &str) -> bool {
-        command.get_arguments().any(|argument| argument.get_env().is_some_and(|known| known == name))
-            || command.get_subcommands().any(|command| reads(command, name))
-    }
-    let program = <super::Cli as clap::CommandFactory>::command();
-    variables.retain(|name| name != logging::LOG_VARIABLE && !reads(&program, name));
-    variables.iter().try_for_each(|name| check_unknown(name))?;
-    if let Some(why) = variables.iter().find_map(|name| near_miss(name)).filter(|_| !has_cluster(data)) {
-        return Err(why);
-    }
-    if !variables.is_empty() {
-        tracing::warn!("unknown environment variables are ignored: {}", variables.join(", "));
-    }
-    Ok(())
+fn no_signals(error: std::io::Error) -> Failure {
+    Failure::refused(format!("cannot handle signals: {error}"))
 }
 
 /// Prints Java's boot line when the node first listens. Scripts wait for this line before they connect.

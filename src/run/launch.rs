@@ -7,12 +7,14 @@ use super::jobs::pod::{self, Pod};
 use super::open_files::fit_open_files;
 use crate::client::Identity;
 use crate::config::Config;
-use crate::node::data_directory::is_in_use;
+use crate::node::data_directory::{self, is_in_use};
 use crate::node::{Listeners, RunError, RunningNode};
+use crate::security::credentials::Credentials;
 use crate::util::paths;
 use std::io::ErrorKind;
-use std::sync::Once;
+use std::sync::{Arc, Once};
 use std::time::Duration;
+use storage::cluster_version::Feature;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
@@ -22,30 +24,50 @@ const NODE_WAIT: Duration = Duration::from_secs(10);
 const PORT_WAIT: Duration = Duration::from_secs(3);
 const WAIT_PAUSE: Duration = Duration::from_millis(50);
 
-/// A node whose settings are validated and whose id is final.
+/// A node that has passed the checks of a start.
 pub(crate) struct Launch {
     pub(crate) config: Config,
     pub(crate) host: Host,
+    credentials: Arc<Credentials>,
     pod: Option<Pod>,
     identity: Identity,
 }
 
 impl Launch {
-    /// Logs nothing, so that the caller can set up logging with the final node id first.
-    pub(crate) async fn prepare(mut config: Config, identity: Identity) -> Result<Self, RunError> {
+    /// Checks the settings and reads the credentials. Changes no file, sends nothing, and logs nothing: `given` gets
+    /// the warnings.
+    pub(crate) fn check(given: &mut Config, identity: Identity) -> Result<Self, String> {
+        given.check_start()?;
+        let pod = Pod::of(given, identity.clone());
+        pod.iter().try_for_each(|_| pod::check_http(given, &identity))?;
+        let credentials = Arc::new(Credentials::load(&given.node.credentials, &mut given.warnings)?);
+        let mut config = given.clone();
         config.node.data = paths::absolute(&config.node.data);
-        let pod = Pod::of(&config, identity.clone());
-        let checked = config.check_start();
-        if let Err(why) =
-            checked.and_then(|()| pod.as_ref().map_or(Ok(()), |_| pod::check_http(&config, &identity)))
+        pod.iter().for_each(|pod| pod.keep_id(&mut config));
+        Ok(Self { config, host: Host::default(), credentials, pod, identity })
+    }
+
+    /// Makes the node's id final. An empty pod asks the others for that.
+    pub(crate) async fn choose_id(&mut self) {
+        if let Some(pod) = &self.pod {
+            pod.choose_id(&mut self.config).await;
+        }
+    }
+
+    /// Makes the checks that a start makes as it binds and opens, in their order, as far as that is possible beside a
+    /// running node. Returns whether the data directory belongs to a cluster.
+    pub(crate) fn rehearse(&self, open_files: u64) -> Result<bool, RunError> {
+        let Config { listen, peer_listen, http_listen, node, .. } = &self.config;
+        Listeners::rehearse([*listen, *peer_listen, *http_listen])?;
+        fit_open_files(&mut node.clone(), open_files)?;
+        let marker = data_directory::rehearse(&node.data, node.node_id, node.known_version)?;
+        let Some(marker) = marker.filter(|marker| marker.cluster_id.is_some()) else { return Ok(false) };
+        if let Some(given) =
+            node.given_settings.as_ref().filter(|_| marker.cluster_version.has(Feature::OnePolicy))
         {
-            // An unrecognized setting is often the cause, so include the warnings.
-            return Err(RunError::Refused([config.warnings, vec![why]].concat().join("\n")));
+            given.check_without_tables().map_err(RunError::Refused)?;
         }
-        if let Some(pod) = &pod {
-            pod.choose_id(&mut config).await;
-        }
-        Ok(Self { config, host: Host::default(), pod, identity })
+        Ok(true)
     }
 
     pub(crate) fn log_warnings(&self) {
@@ -92,7 +114,7 @@ impl Launch {
         shutdown: impl Future<Output = ()>,
         started: impl FnOnce(&RunningNode),
     ) -> Result<(), RunError> {
-        let Self { mut config, host, pod, identity } = self;
+        let Self { mut config, host, credentials, pod, identity } = self;
         let old_nameservers = OldNameservers::of(&config, identity);
         config.node.service.adopting = old_nameservers.is_some();
         let mut node = config.into_node(&listeners)?;
@@ -124,7 +146,7 @@ impl Launch {
             tracing::info!(address = %running.address, peers = %running.peer_address, %http, "running");
             started(running);
         };
-        super::run_on(host, node, listeners, Box::pin(shutdown), started).await?;
+        super::run_on(host, node, credentials, listeners, Box::pin(shutdown), started).await?;
         tracing::info!("stopped");
         result
     }

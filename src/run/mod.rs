@@ -44,7 +44,10 @@ pub async fn run(
     shutdown: impl Future<Output = ()>,
     started: impl FnOnce(&RunningNode),
 ) -> Result<(), RunError> {
-    run_on(Host::default(), config, listeners, shutdown, started).await
+    let mut warnings = Vec::new();
+    let credentials = Credentials::load(&config.credentials, &mut warnings).map_err(RunError::Refused)?;
+    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    run_on(Host::default(), config, Arc::new(credentials), listeners, shutdown, started).await
 }
 
 /// What an embedder provides in place of the node's defaults.
@@ -63,11 +66,12 @@ type WrapNetwork = Box<dyn FnOnce(Arc<dyn PeerNetwork>) -> Arc<dyn PeerNetwork> 
 async fn run_on(
     host: Host,
     config: NodeConfig,
+    credentials: Arc<Credentials>,
     listeners: Listeners,
     shutdown: impl Future<Output = ()>,
     started: impl FnOnce(&RunningNode),
 ) -> Result<(), RunError> {
-    let node = Started::new(host, config, listeners).await?;
+    let node = Started::new(host, config, credentials, listeners).await?;
     started(&node.assembled.running);
     let failure = tokio::select! {
         biased;
@@ -94,9 +98,10 @@ impl Started {
     fn new(
         host: Host,
         config: NodeConfig,
+        credentials: Arc<Credentials>,
         listeners: Listeners,
     ) -> BoxFuture<'static, Result<Self, RunError>> {
-        Box::pin(start(host, config, listeners))
+        Box::pin(start(host, config, credentials, listeners))
     }
 
     /// Stops the node: gracefully, unless it has failed.
@@ -114,11 +119,17 @@ impl Started {
     }
 }
 
-async fn start(host: Host, mut config: NodeConfig, mut listeners: Listeners) -> Result<Started, RunError> {
+async fn start(
+    host: Host,
+    mut config: NodeConfig,
+    credentials: Arc<Credentials>,
+    mut listeners: Listeners,
+) -> Result<Started, RunError> {
     listeners.clients.keep();
     config.data = crate::util::paths::absolute(&config.data);
     let runtime: Arc<dyn Runtime> = Arc::new(SystemRuntime);
-    let credentials = load_credentials(&mut config)?;
+    config.server.tls.clone_from(&credentials.server);
+    config.server.tls_only = config.credentials.java.mode == TlsMode::Enforcing;
     let peer_address = local(&listeners.peers)?;
     let http_address = listeners.http.as_ref().map(local).transpose()?;
     let log = LogOptions { cache_bytes: config.recent_log_bytes, ..LogOptions::default() };
@@ -208,14 +219,6 @@ async fn start(host: Host, mut config: NodeConfig, mut listeners: Listeners) -> 
         tasks.spawn("HTTP port", http_port::serve(http, running.clone(), config));
     }
     Ok(Started { tasks, assembled, peers, _consensus: consensus, directory })
-}
-
-/// Loads the credentials, and sets the TLS options of the RocketMQ port.
-fn load_credentials(config: &mut NodeConfig) -> Result<Arc<Credentials>, RunError> {
-    let credentials = Credentials::load(&config.credentials).map_err(RunError::Refused)?;
-    config.server.tls.clone_from(&credentials.server);
-    config.server.tls_only = config.credentials.java.mode == TlsMode::Enforcing;
-    Ok(Arc::new(credentials))
 }
 
 fn local(listener: &TcpListener) -> Result<SocketAddr, RunError> {

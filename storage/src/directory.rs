@@ -75,7 +75,7 @@ impl Directory {
             io::ErrorKind::WouldBlock => OpenError::Locked { path: path.into() },
             _ => OpenError::Io { attempted: "lock", path: path.into(), source },
         })?;
-        let (marker, created) = match find_marker(path, node_id, &*files)? {
+        let (marker, created) = match Self::own_marker(path, node_id, &*files)? {
             Some(marker) => (MarkerFile::existing(Arc::clone(&files), path.into(), lock, marker), false),
             None => (create_marker(path, node_id, &files, lock, &*runtime)?, true),
         };
@@ -122,6 +122,26 @@ impl Directory {
             }),
             _ => Ok(()),
         }
+    }
+
+    /// Reads the marker and checks that the directory belongs to this node or has not joined a cluster yet.
+    /// Returns `None` if the directory is unused.
+    ///
+    /// # Errors
+    /// It belongs to another node; see also [`Directory::read_marker`].
+    pub fn own_marker(path: &Path, node_id: u64, files: &dyn Files) -> Result<Option<Marker>, OpenError> {
+        let Some(marker) = Self::read_marker(path, files)? else { return Ok(None) };
+        // A node saves the cluster id before its first vote or entry. Until then, it has made no promises under
+        // its node id.
+        if marker.node_id != node_id && marker.cluster_id.is_some() {
+            let reason = format!("it belongs to node {}, and this is node {node_id}", marker.node_id);
+            let owner = marker.node_id;
+            let advice = format!(
+                "start with `--node-id {owner}`, or give node {node_id} a directory of its own with `--data`"
+            );
+            return Err(OpenError::Refused { path: path.into(), reason, advice });
+        }
+        Ok(Some(marker))
     }
 
     /// Reads a directory's marker without modifying anything. Returns `None` if the directory is unused.
@@ -186,23 +206,6 @@ impl Directory {
     pub fn marker(&self) -> &Arc<MarkerFile> {
         &self.marker
     }
-}
-
-/// Reads the marker and checks that the directory belongs to this node or has not joined a cluster yet.
-/// Returns `None` if the directory is unused.
-fn find_marker(path: &Path, node_id: u64, files: &dyn Files) -> Result<Option<Marker>, OpenError> {
-    let Some(marker) = Directory::read_marker(path, files)? else { return Ok(None) };
-    // A node saves the cluster id before its first vote or entry. Until then, it has made no promises under
-    // its node id.
-    if marker.node_id != node_id && marker.cluster_id.is_some() {
-        let reason = format!("it belongs to node {}, and this is node {node_id}", marker.node_id);
-        let owner = marker.node_id;
-        let advice = format!(
-            "start with `--node-id {owner}`, or give node {node_id} a directory of its own with `--data`"
-        );
-        return Err(OpenError::Refused { path: path.into(), reason, advice });
-    }
-    Ok(Some(marker))
 }
 
 /// Syncs the directory and its entry in the parent.

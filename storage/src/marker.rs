@@ -143,6 +143,12 @@ pub enum MarkerError {
 }
 
 impl Marker {
+    /// Returns the name of the file that [`MarkerFile::set_refused`] creates.
+    #[must_use]
+    pub fn refused_file(&self) -> String {
+        format!("{REFUSED_PREFIX}{:032x}", self.cluster_id.unwrap_or_default())
+    }
+
     /// Encodes the marker as file contents.
     ///
     /// # Errors
@@ -341,7 +347,7 @@ impl MarkerFile {
     }
 
     fn refused_file(&self) -> String {
-        format!("{REFUSED_PREFIX}{:032x}", self.get().cluster_id.unwrap_or_default())
+        self.get().refused_file()
     }
 
     /// Raises the directory's required cluster version. Call this before writing data that needs `version`.

@@ -11,6 +11,7 @@ mod marked_snapshots;
 mod new_cluster;
 mod own_files;
 mod raft_directory;
+mod rehearsal;
 
 pub(crate) use inspection::{Inspection, LockedDirectory};
 
@@ -19,6 +20,7 @@ pub(crate) use new_cluster::{REVISION_BUMP, plan_cluster};
 pub(crate) use own_files::{
     ADOPTED_FILE, GIVEN_SETTINGS_FILE, INHERITED_ACL_FILE, KV_IMPORTED_FILE, KV_PENDING_FILE,
 };
+pub(crate) use rehearsal::rehearse;
 
 use crate::node::RunError;
 pub use disk_space::SharedLevel;

@@ -14,7 +14,7 @@ use crate::util::printable::{Keep, printable, printable_json};
 use std::borrow::Cow;
 use std::io::{self, Write};
 use std::panic;
-use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::channel;
 use std::time::Duration;
 use stderr::Stderr;
@@ -40,8 +40,8 @@ const OPENRAFT: &str = "openraft=off";
 /// The crates that can be named in a filter.
 const CRATES: [&str; 5] = ["raft_namesrv", "raft", "storage", "openraft", "sled"];
 
-/// The id of this node, added to every line.
-static NODE: OnceLock<u64> = OnceLock::new();
+/// The id of this node, added to every line; 0 in a command.
+static NODE: AtomicU64 = AtomicU64::new(0);
 
 /// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -68,8 +68,8 @@ pub(crate) struct Logging(Option<WorkerGuard>);
 /// # Errors
 /// The variable is invalid.
 pub(crate) fn start(format: LogFormat, node_id: u64) -> Result<Logging, String> {
-    NODE.get_or_init(|| node_id);
-    let filter = filter(&std::env::var_os(LOG_VARIABLE).unwrap_or_default().to_string_lossy())?;
+    set_node(node_id);
+    let filter = given_filter()?;
     let (lines, guard) = NonBlockingBuilder::default()
         .buffered_lines_limit(QUEUED_LOG_LINES_MAX)
         .lossy(true)
@@ -87,6 +87,16 @@ pub(crate) fn start(format: LogFormat, node_id: u64) -> Result<Logging, String> 
     panic::set_hook(Box::new(|panic| tracing::error!("{panic}")));
     storage::snapshots::sled_store::mute_guarded_panics();
     Ok(Logging(Some(guard)))
+}
+
+/// Changes the id in the log's lines, as a node needs that takes a new one.
+pub(crate) fn set_node(id: u64) {
+    NODE.store(id, Ordering::Relaxed);
+}
+
+/// Returns the filter that `RAFT_NAMESRV_LOG` asks for.
+pub(crate) fn given_filter() -> Result<EnvFilter, String> {
+    filter(&std::env::var_os(LOG_VARIABLE).unwrap_or_default().to_string_lossy())
 }
 
 /// Builds the log filter. The default level is info, and openraft is silent unless it is named explicitly.
@@ -139,10 +149,10 @@ fn timestamp() -> String {
 
 /// Adds the node id to a line. A span would cover only the tasks and threads that enter it.
 fn with_node(event: &str, format: LogFormat) -> Cow<'_, str> {
-    match (NODE.get(), format) {
-        (None, _) => event.into(),
-        (Some(id), LogFormat::Text) => event.replacen(' ', &format!(" node={id} "), 1).into(),
-        (Some(id), LogFormat::Json) => event.replacen('{', &format!("{{\"node\":{id},"), 1).into(),
+    match (NODE.load(Ordering::Relaxed), format) {
+        (0, _) => event.into(),
+        (id, LogFormat::Text) => event.replacen(' ', &format!(" node={id} "), 1).into(),
+        (id, LogFormat::Json) => event.replacen('{', &format!("{{\"node\":{id},"), 1).into(),
     }
 }
 

@@ -6,6 +6,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ("", "Check it from another terminal", "status"),
     ("", "Show a command's options and examples", "brokers --help"),
     ("serve", "Run a single node", "serve --data /var/lib/raft-namesrv"),
+    ("serve", "Check a node before its restart", "serve --check -c namesrv.properties"),
     (
         "serve",
         "Run the first of three nodes",

@@ -13,6 +13,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use raft::WarnLimit;
 use raft::{Member, Node, NodeId, Phase};
+use std::path::Path;
 use std::time::Duration;
 use storage::HostPort;
 use storage::files::SystemFiles;
@@ -46,26 +47,29 @@ impl Pod {
         (!config.node.pod_name.is_empty()).then_some(Self { listed, http_addresses, identity })
     }
 
-    /// Assigns the node id. If no leader responds, an empty pod uses its initial id. That is correct for a
+    /// Gives the node the id in its data directory, if that is one of this pod's.
+    pub(in crate::run) fn keep_id(&self, config: &mut Config) {
+        let marker = marker_in(&config.node.data).filter(|marker| marker.cluster_id.is_some());
+        if let Some(id) = marker.map(|marker| marker.node_id).filter(|id| self.owns(*id)) {
+            self.set_id(config, id);
+        }
+    }
+
+    /// Gives an empty pod its id. If no leader responds, it uses its initial id. That is correct for a
     /// bootstrap, and an existing cluster rejects the node because its directory id differs.
     pub(in crate::run) async fn choose_id(&self, config: &mut Config) {
-        // An unreadable marker, or another pod's, is reported later when the directory is opened.
-        let bytes = MarkerFile::read(&SystemFiles, &config.node.data).ok().flatten();
-        let marker = bytes.and_then(|bytes| Marker::decode(&bytes).ok());
-        let id = match &marker {
-            Some(marker) if marker.cluster_id.is_some() => Some(marker.node_id).filter(|id| self.owns(*id)),
-            _ => self.leader().await.map(|(_, leader)| {
-                let known = marker.and_then(|marker| id_of_directory(&leader.members, marker.directory_id));
-                known.unwrap_or_else(|| {
-                    self.new_id(
-                        &leader.members,
-                        &leader.spent_node_ids,
-                        leader.last_index.unwrap_or_default(),
-                    )
-                })
-            }),
-        };
-        let Some(id) = id else { return };
+        let marker = marker_in(&config.node.data);
+        if marker.as_ref().is_some_and(|marker| marker.cluster_id.is_some()) {
+            return;
+        }
+        let Some((_, leader)) = self.leader().await else { return };
+        let known = marker.and_then(|marker| id_of_directory(&leader.members, marker.directory_id));
+        let new =
+            || self.new_id(&leader.members, &leader.spent_node_ids, leader.last_index.unwrap_or_default());
+        self.set_id(config, known.unwrap_or_else(new));
+    }
+
+    fn set_id(&self, config: &mut Config, id: NodeId) {
         config.set_node_id(id);
         for member in config.node.members.iter_mut().filter(|member| member.id == self.listed.id) {
             member.id = id;
@@ -191,6 +195,11 @@ fn is_at(status: &StatusView, asked: &str) -> bool {
         .members
         .iter()
         .any(|member| member.id == status.node_id && HostPort::or_host(&member.address).host == host)
+}
+
+/// An unreadable marker, or another node's, is reported when the directory is opened.
+fn marker_in(data: &Path) -> Option<Marker> {
+    Marker::decode(&MarkerFile::read(&SystemFiles, data).ok()??).ok()
 }
 
 fn id_of_directory(members: &[MemberView], directory_id: u128) -> Option<NodeId> {

@@ -56,24 +56,26 @@ pub(crate) struct Credentials {
 }
 
 impl Credentials {
-    /// Reads all files.
+    /// Reads all files, and adds what is ambiguous in them to `warnings`.
     ///
     /// # Errors
     /// A file is missing or invalid. The message names it.
-    pub(crate) fn load(options: &CredentialOptions) -> Result<Self, String> {
+    pub(crate) fn load(options: &CredentialOptions, warnings: &mut Vec<String>) -> Result<Self, String> {
         let java = &options.java;
         let mut watched = Vec::new();
         // Tokens are read on every request. Check them here so that a mistake surfaces at startup.
         if !options.http_token_file.is_empty() {
             tokens::Tokens::read(&options.http_token_file).map_err(|why| format!("httpTokenFile: {why}"))?;
         }
-        let server = (java.mode != TlsMode::Disabled)
-            .then(|| Watched::start(&mut watched, ("rocketmq", Role::Server), options, rocketmq_port));
-        let notices =
-            java.enable.then(|| Watched::start(&mut watched, ("notices", Role::Client), options, notices));
+        let server = (java.mode != TlsMode::Disabled).then(|| {
+            Watched::start(&mut watched, warnings, ("rocketmq", Role::Server), options, rocketmq_port)
+        });
+        let notices = java
+            .enable
+            .then(|| Watched::start(&mut watched, warnings, ("notices", Role::Client), options, notices));
         let http = (!options.http.certificate.is_empty())
-            .then(|| Watched::start(&mut watched, ("http", Role::Server), options, http_port));
-        let peers = Watched::start(&mut watched, ("peers", Role::Peer), options, peers)?;
+            .then(|| Watched::start(&mut watched, warnings, ("http", Role::Server), options, http_port));
+        let peers = Watched::start(&mut watched, warnings, ("peers", Role::Peer), options, peers)?;
         Ok(Self {
             server: server.transpose()?,
             notices: notices.transpose()?,

@@ -36,13 +36,14 @@ impl Watched {
     /// Loads a value, and adds its watcher to `all`.
     pub(super) fn start<T: Send + Sync + 'static>(
         all: &mut Vec<Self>,
+        warnings: &mut Vec<String>,
         (name, role): (&'static str, Role),
         options: &CredentialOptions,
         load: fn(&CredentialOptions, &mut Reader) -> Result<T, String>,
     ) -> Result<Arc<ArcSwap<T>>, String> {
         let mut files = Reader::default();
         let first = load(options, &mut files);
-        files.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        warnings.append(&mut files.warnings);
         let first = first.map_err(|why| format!("credentials for {name}: {why}"))?;
         let current = Arc::new(ArcSwap::from_pointee(first));
         let target = Arc::clone(&current);

@@ -19,8 +19,8 @@ use std::time::Duration;
 
 const SNAPSHOTS: &str = "rocketmq_namesrv_raft_snapshot_duration_seconds_count{operation=\"build\"}";
 
-/// Returns the runbook's commands: check, drain, wait and undo.
-fn commands(nodes: &[Node], at: usize) -> [String; 4] {
+/// Returns the runbook's commands: rehearse, check, drain, wait and undo.
+fn commands(nodes: &[Node], at: usize) -> [String; 5] {
     commands_of("../operate.md", &[("A,B,C", &address_list(nodes)), ("a.example:10076", &nodes[at].http())])
 }
 
@@ -129,7 +129,9 @@ fn follow_the_runbook(former: Option<&str>) {
     let _brokers = Play::start(&address_list(&nodes), &["--brokers", "2", "--topics", "3", "--period", "1"]);
     until_broker_count(&nodes, 2);
     for at in 0..3 {
-        let [check, drain, wait, _] = commands(&nodes, at);
+        let [rehearse, check, drain, wait, _] = commands(&nodes, at);
+        let rehearse = rehearse.replace("-c namesrv.properties", &nodes[at].arguments().join(" "));
+        until_prints(0, &format!("{rehearse} --data {}", nodes[at].data().display()), "with its data in");
         println!("{}", until_exits(0, &check));
         until_exits(0, &drain);
         assert!(!raises_version || status(&nodes[0])["clusterVersion"].as_u64() < known);
@@ -191,7 +193,7 @@ fn drain_finishes_requests_closes_clients_and_transfers() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = stable_cluster(dir.path());
     let at = leader(&nodes);
-    let (node, [_, drain, _, undo]) = (&nodes[at], commands(&nodes, at));
+    let (node, [_, _, drain, _, undo]) = (&nodes[at], commands(&nodes, at));
     let mut client = Client::connect(node.address).unwrap();
     // The first request stays in flight until it times out.
     client

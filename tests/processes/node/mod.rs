@@ -1,5 +1,6 @@
 //! A node on its host: startup, settings and shutdown.
 
+mod checking;
 mod dns;
 mod drop_in;
 mod failed_starts;

@@ -252,6 +252,11 @@ impl Node {
         &self.data
     }
 
+    /// The command-line arguments, without the data directory.
+    pub(crate) fn arguments(&self) -> &[String] {
+        &self.arguments
+    }
+
     /// The process id.
     pub(crate) fn pid(&self) -> u32 {
         self.child.id()

@@ -135,7 +135,7 @@ impl From<RunError> for Failure {
         match error {
             RunError::Refused(_) => Self::refused(text),
             RunError::Listen(_) => Self::listen(text),
-            RunError::Failed(_) => Self::dead(text),
+            RunError::Failed(_) | RunError::NeedsNewId(_) => Self::dead(text),
         }
     }
 }

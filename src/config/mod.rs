@@ -44,7 +44,7 @@ pub(crate) use members::{Members, parse_node_id};
 pub(crate) use near_miss::near_miss;
 pub(crate) use options::DIRECTORY_ID_KEY;
 pub use options::NodeConfig;
-pub(crate) use pod::POD_ID_STEP;
+pub(crate) use pod::ID_STEP;
 pub(crate) use security::check_unknown;
 pub(crate) use table::settings;
 pub(crate) use value::{Parsed, parse_replicated};
@@ -125,6 +125,8 @@ pub(crate) struct Config {
     pub http_listen: SocketAddr,
     /// `insecurePeers`.
     pub insecure_peers: bool,
+    /// `replaceLostData`.
+    pub replaces_lost_data: bool,
     /// `tls.config.file`.
     pub tls_file: String,
     /// `logFile`; empty for none. Only `serve` writes it: an embedded node logs through its program.
@@ -222,6 +224,7 @@ impl Config {
             peer_listen: listen,
             http_listen: listen,
             insecure_peers: false,
+            replaces_lost_data: false,
             tls_file: String::new(),
             log_file: String::new(),
             upstream: UpstreamSettings::default(),

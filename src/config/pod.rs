@@ -2,15 +2,15 @@
 
 use raft::{Member, NodeId};
 
-/// Successive ids of one pod differ by this step: the pod with ordinal 2 is node 3, then 103, then 203.
-pub(crate) const POD_ID_STEP: NodeId = 100;
+/// The ids of a node that replaces itself differ by this step: the pod with ordinal 2 is node 3, then 103, then 203.
+pub(crate) const ID_STEP: NodeId = 100;
 
 /// Returns the id that a pod uses at bootstrap: its ordinal plus one.
 pub(super) fn first_id(pod_name: &str, given: Option<NodeId>, members: &[Member]) -> Result<NodeId, String> {
     let ordinal = pod_name.rsplit_once('-').and_then(|(_, ordinal)| ordinal.parse::<NodeId>().ok());
-    let id = ordinal.map(|ordinal| ordinal.saturating_add(1)).filter(|id| *id < POD_ID_STEP);
+    let id = ordinal.map(|ordinal| ordinal.saturating_add(1)).filter(|id| *id < ID_STEP);
     let id = id.ok_or_else(|| {
-        format!("podName={pod_name} is not NAME-ORDINAL with an ordinal from 0 to {}", POD_ID_STEP - 2)
+        format!("podName={pod_name} is not NAME-ORDINAL with an ordinal from 0 to {}", ID_STEP - 2)
     })?;
     if let Some(given) = given.filter(|given| *given != id) {
         return Err(format!(

@@ -109,6 +109,12 @@ const GENERAL: &[Setting] = &[
         "NAME-ORDINAL",
         "in a StatefulSet: the node's id is the ordinal + 1; a pod that lost its data joins with a new id and replaces the old one",
     ),
+    Setting::switch(
+        Group::Node,
+        "replaceLostData",
+        |c| Slot::Switch(&mut c.replaces_lost_data),
+        "a node with an empty data directory joins its running cluster with a new id and replaces the old one; needs --token-file",
+    ),
     Setting::text(
         Group::Node,
         "serializeType",

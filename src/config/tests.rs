@@ -165,7 +165,7 @@ fn printed_settings_round_trip() {
          heartbeatIntervalMillis=11\nelectionTimeoutMinMillis=31\nelectionTimeoutMaxMillis=61\n\
          insecurePeers=true\ntls.server.mode=enforcing\ntls.test.mode.enable=false\ntls.server.authClient=true\n\
          tls.server.need.client.auth=REQUIRE\ntls.client.authServer=true\naclMode=enforce\naclOpenReads=true\n\
-         writeNetworks=10.0.0.0/8;::1\ntrustedProxies=10.0.0.1\nhttpTrustLoopback=true\nclusterVersionMax=9\ntls.protocols=TLSv1.3\n"
+         writeNetworks=10.0.0.0/8;::1\ntrustedProxies=10.0.0.1\nhttpTrustLoopback=true\nclusterVersionMax=9\nreplaceLostData=true\ntls.protocols=TLSv1.3\n"
     );
     let without_waiting = format!("{others}serveAfterRecoveryWait=false\n");
     for text in ["", &others, &without_waiting] {

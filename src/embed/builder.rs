@@ -102,8 +102,9 @@ impl NodeBuilder {
         self.set(POD_NAME_KEY, name)
     }
 
-    /// Sets the credentials for the requests that [`NodeBuilder::adopt_from`] and [`NodeBuilder::pod_name`]
-    /// cause the node to send.
+    /// Sets the credentials for the requests that [`NodeBuilder::adopt_from`], [`NodeBuilder::pod_name`] and the setting
+    /// `replaceLostData` cause the node to send. With the last two, a node that finds the leader only after its start
+    /// ends with [`Error::Failed`]; start it again.
     pub fn client_credentials(self, client: ClientCredentials) -> Self {
         Self { client, ..self }
     }

@@ -48,7 +48,7 @@ impl From<RunError> for Error {
         match error {
             RunError::Refused(why) => Self::Invalid(why),
             RunError::Listen(why) => Self::Listen(why),
-            RunError::Failed(why) => Self::Failed(why),
+            RunError::Failed(why) | RunError::NeedsNewId(why) => Self::Failed(why),
         }
     }
 }

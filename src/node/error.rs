@@ -12,6 +12,9 @@ pub enum RunError {
     /// Raft or the disk failed. Exit code 4.
     #[error("{0}")]
     Failed(String),
+    /// The node has lost its data, and has found that out only after it had started with its old id. Exit code 4.
+    #[error("{0}")]
+    NeedsNewId(String),
 }
 
 impl From<raft::OpenError> for RunError {

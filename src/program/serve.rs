@@ -8,6 +8,7 @@ use crate::config::{
     Config, Flags, Members, PropertiesFile, check_listen, parse_advertised, parse_listen, parse_node_id,
     parse_serialization, settings_help, take_environment, take_java_options,
 };
+use crate::node::RunError;
 use crate::node::data_directory::image;
 use crate::node::logging::{self, LogFormat, Stream};
 use crate::remoting::wire::Serialization;
@@ -141,26 +142,33 @@ async fn start(mut given: Given, log_format: LogFormat) -> Result<(), Failure> {
         );
     }
     let mut stop = signals::Stop::listen().map_err(no_signals)?;
-    let checked = given.check();
-    given.config.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-    let mut launch = checked?;
-    launch.host.is_temporary = crate::tools::child::has_temporary_data();
-    let binding = async {
-        launch.choose_id().await;
-        logging::set_node(launch.config.node.node_id);
-        log_settings(&launch.config)?;
-        Ok::<_, Failure>(launch.bind_when_free().await?)
-    };
-    let listeners = tokio::select! {
-        biased;
-        () = stop.received() => return Ok(()),
-        bound = binding => bound?,
-    };
-    let serialization = launch.config.node.server.serialization;
-    let running = launch.run(listeners, raise_open_files(), stop.received(), |running| {
-        spawn(print_boot_line(running.server.listening(), serialization, log_format));
-    });
-    Ok(running.await?)
+    // A pod has a supervisor, which reports the restart.
+    let is_pod = !given.config.node.pod_name.is_empty();
+    loop {
+        let checked = given.check();
+        given.config.warnings.drain(..).for_each(|warning| tracing::warn!("{warning}"));
+        let mut launch = checked?;
+        launch.host.is_temporary = crate::tools::child::has_temporary_data();
+        let binding = async {
+            launch.choose_id().await;
+            logging::set_node(launch.config.node.node_id);
+            log_settings(&launch.config)?;
+            Ok::<_, Failure>(launch.bind_when_free().await?)
+        };
+        let listeners = tokio::select! {
+            biased;
+            () = stop.received() => return Ok(()),
+            bound = binding => bound?,
+        };
+        let serialization = launch.config.node.server.serialization;
+        let running = launch.run(listeners, raise_open_files(), stop.received(), |running| {
+            spawn(print_boot_line(running.server.listening(), serialization, log_format));
+        });
+        match running.await {
+            Err(RunError::NeedsNewId(why)) if !is_pod => tracing::info!("starting again: {why}"),
+            ended => return Ok(ended?),
+        }
+    }
 }
 
 fn no_signals(error: std::io::Error) -> Failure {

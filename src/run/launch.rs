@@ -1,9 +1,9 @@
-//! Starts a node from its settings, for both `serve` and embedders. Validates the settings, assigns a pod its
-//! id, and sends the node's requests to other pods and to old nameservers.
+//! Starts a node from its settings, for both `serve` and embedders. Validates the settings, chooses the id of
+//! a node that replaces itself, and sends the node's requests to the leader and to old nameservers.
 
 use super::Host;
 use super::jobs::adoption::OldNameservers;
-use super::jobs::pod::{self, Pod};
+use super::jobs::replacement::{self, Replacement};
 use super::open_files::fit_open_files;
 use crate::client::Identity;
 use crate::config::Config;
@@ -29,7 +29,7 @@ pub(crate) struct Launch {
     pub(crate) config: Config,
     pub(crate) host: Host,
     credentials: Arc<Credentials>,
-    pod: Option<Pod>,
+    replacement: Option<Replacement>,
     identity: Identity,
 }
 
@@ -38,19 +38,18 @@ impl Launch {
     /// the warnings.
     pub(crate) fn check(given: &mut Config, identity: Identity) -> Result<Self, String> {
         given.check_start()?;
-        let pod = Pod::of(given, identity.clone());
-        pod.iter().try_for_each(|_| pod::check_http(given, &identity))?;
         let credentials = Arc::new(Credentials::load(&given.node.credentials, &mut given.warnings)?);
         let mut config = given.clone();
         config.node.data = paths::absolute(&config.node.data);
-        pod.iter().for_each(|pod| pod.keep_id(&mut config));
-        Ok(Self { config, host: Host::default(), credentials, pod, identity })
+        let replacement = Replacement::of(&config, &identity, &credentials)?;
+        replacement::keep_id(&mut config);
+        Ok(Self { config, host: Host::default(), credentials, replacement, identity })
     }
 
-    /// Makes the node's id final. An empty pod asks the others for that.
+    /// Makes the node's id final. An empty node that may replace itself asks the others for that.
     pub(crate) async fn choose_id(&mut self) {
-        if let Some(pod) = &self.pod {
-            pod.choose_id(&mut self.config).await;
+        if let Some(replacement) = &self.replacement {
+            replacement.choose_id(&mut self.config).await;
         }
     }
 
@@ -114,7 +113,7 @@ impl Launch {
         shutdown: impl Future<Output = ()>,
         started: impl FnOnce(&RunningNode),
     ) -> Result<(), RunError> {
-        let Self { mut config, host, credentials, pod, identity } = self;
+        let Self { mut config, host, credentials, replacement, identity } = self;
         let old_nameservers = OldNameservers::of(&config, identity);
         config.node.service.adopting = old_nameservers.is_some();
         let mut node = config.into_node(&listeners)?;
@@ -124,8 +123,8 @@ impl Launch {
         let (sender, running) = oneshot::channel::<RunningNode>();
         let as_client = async {
             let Ok(running) = running.await else { return Ok(()) };
-            if let Some(pod) = pod {
-                pod.become_voter(&running.node).await?;
+            if let Some(replacement) = replacement {
+                replacement.finish(&running.node).await?;
             }
             if let Some(old_nameservers) = old_nameservers {
                 old_nameservers.adopt(&running).await;

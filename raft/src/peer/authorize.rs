@@ -2,7 +2,7 @@
 
 use super::endpoint::Endpoint;
 use super::handshake::{ChannelKind, HandshakeError, Hello, PROTOCOL, Refusal};
-use super::node_info::NodeInfo;
+use super::node_info::{NAMELESS, NodeInfo};
 use super::related_clusters;
 use crate::api::{AlertKey, NodeId};
 use crate::local::LocalNode;
@@ -12,6 +12,10 @@ pub(crate) fn authorize(local: &LocalNode, hello: &Hello, me: &NodeInfo) -> Opti
     let caller = &hello.info;
     if hello.protocol != PROTOCOL {
         return Some(Refusal::OtherVersion(PROTOCOL));
+    }
+    // Its connection ends after the introduction.
+    if caller.node_id == NAMELESS {
+        return None;
     }
     // Only a member is called with its directory. Its address may belong to a node with another ID by now.
     if hello.target_directory.is_some() && related_clusters::is_related(local, caller) {
@@ -173,7 +177,7 @@ fn own_directory(local: &LocalNode, peer: &str) {
         format!(
             "this node ({me}) started with an empty or wrong data directory: {peer} expects a different \
              one. Check --data. If the disk is lost, {}",
-            replacement(me, &local.address_to_show())
+            after_lost_disk(me, &local.address_to_show())
         ),
     );
 }
@@ -194,7 +198,7 @@ fn other_caller(id: NodeId, address: &str) -> String {
     format!(
         "a process started as node {id} with an empty or wrong data directory. Check its --data and \
          --node-id. If the disk of node {id} is lost, {}",
-        replacement(id, address)
+        after_lost_disk(id, address)
     )
 }
 
@@ -202,7 +206,14 @@ fn wiped(id: NodeId, address: &Endpoint) -> String {
     format!(
         "node {id} at {address} started with an empty or wrong data directory. Check its --data. If the \
          disk is lost, {}",
-        replacement(id, &address.name)
+        after_lost_disk(id, &address.name)
+    )
+}
+
+fn after_lost_disk(id: NodeId, address: &str) -> String {
+    format!(
+        "restart it with replaceLostData=true and an operator's --token-file. Or {}",
+        replacement(id, address)
     )
 }
 

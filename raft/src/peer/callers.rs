@@ -3,8 +3,9 @@
 use super::authorize::{authorize, is_member, log_other_version, log_truncated_tail};
 use super::connector::{Authenticated, Connector, HANDSHAKE_MAX};
 use super::handshake::{self, ChannelKind, HandshakeError, Hello, PROTOCOL, Refusal, Server};
-use super::incarnation::{PeerProcess, exchange_with_client};
-use super::node_info::NodeInfo;
+use super::incarnation::{PeerProcess, exchange_with_client, send};
+use super::introduction::Introduction;
+use super::node_info::{NAMELESS, NodeInfo};
 use super::stream::BoxedStream;
 use super::tls::{self, CallerCertificate};
 use crate::api::AlertKey;
@@ -48,21 +49,27 @@ struct ConnectionRequest {
     unchecked: Option<CallerCertificate>,
 }
 
-/// Runs the handshake with a caller. Returns `None` if it is refused or disconnects.
+/// Runs the handshake with a caller. Returns `None` if it is refused, disconnects, or only wants what `introduce`
+/// returns.
 pub(super) async fn shake_hands(
     connector: &Connector,
     stream: BoxedStream,
     from: &str,
+    introduce: impl FnOnce() -> Introduction,
 ) -> Option<CallerConnection> {
     let local = connector.local();
     let handshaking = async {
         let (mut conn, request) = accept(local, stream, from).await?;
+        if conn.info.node_id == NAMELESS {
+            send(&mut conn.stream, &conn.session, &introduce()).await?;
+            return Ok(None);
+        }
         let process = exchange_with_client(connector, &mut conn, from).await?;
-        Ok((conn, request, process))
+        Ok(Some((conn, request, process)))
     };
     let (Authenticated { stream, info, .. }, request, process) =
         match timeout(HANDSHAKE_MAX, handshaking).await {
-            Ok(Ok(conn)) => conn,
+            Ok(Ok(conn)) => conn?,
             Ok(Err(HandshakeError::Refused(refusal, caller))) => {
                 tracing::debug!("refused node {} at {from}: {refusal}", caller.node_id);
                 return None;

@@ -1,10 +1,10 @@
 //! Connects to a single address and runs the client side of the handshake.
 
 use super::handshake::{self, ChannelKind, Client, HandshakeError, PROTOCOL, Refusal, Session};
-use super::node_info::NodeInfo;
+use super::node_info::{NAMELESS, NodeInfo};
 use super::stream::{BoxedStream, PeerNetwork};
 use super::tls;
-use crate::api::NodeId;
+use crate::api::{NodeId, PeerCredentials};
 use crate::local::LocalNode;
 use crate::util::join_all;
 use core::net::SocketAddr;
@@ -142,7 +142,7 @@ impl Connector {
     ) -> Result<Authenticated, HandshakeError> {
         let local = &self.local;
         let credentials = self.local.options.credentials.load_full();
-        let mut stream = tls::connect_mutual(&credentials, stream, name).await?;
+        let stream = tls::connect_mutual(&credentials, stream, name).await?;
         let client = Client {
             protocol: PROTOCOL,
             secret: credentials.own_secret(),
@@ -152,17 +152,29 @@ impl Connector {
             info: NodeInfo::of(local),
             nonce: handshake::nonce(local.runtime.as_ref()),
         };
+        Authenticated::as_client(&credentials, stream, client).await
+    }
+}
+
+impl Authenticated {
+    /// Runs the handshake on a stream that already has mutual TLS, if that is in use.
+    pub(super) async fn as_client(
+        credentials: &PeerCredentials,
+        mut stream: BoxedStream,
+        client: Client<'_>,
+    ) -> Result<Self, HandshakeError> {
+        let target = client.target;
         let (info, session) = handshake::connect(&mut stream, client).await?;
-        if info.node_id != target.id {
+        if ![info.node_id, NAMELESS].contains(&target) {
             return Err(HandshakeError::Refused(Refusal::OtherNode(info.node_id), Box::new(info)));
         }
         if info.is_too_old() {
             return Err(HandshakeError::TooOld(Box::new(info)));
         }
-        if let Some(tls) = tls::after_proof(&credentials, &info)? {
+        if let Some(tls) = tls::after_proof(credentials, &info)? {
             stream = tls::connect_bound(tls, stream, &session).await?;
         }
-        Ok(Authenticated { stream, info, session })
+        Ok(Self { stream, info, session })
     }
 }
 

@@ -58,7 +58,7 @@ struct ServerVerdict {
 }
 
 /// A message in the exchange.
-trait Message: Serialize + DeserializeOwned {
+pub(super) trait Message: Serialize + DeserializeOwned {
     /// The proof covers this name, so it is part of the wire format and must not change.
     const NAME: &'static str;
 }
@@ -75,7 +75,7 @@ impl Message for ServerVerdict {
     const NAME: &'static str = "decision of the server";
 }
 
-async fn send<S, M>(stream: &mut S, session: &Session, message: &M) -> io::Result<()>
+pub(super) async fn send<S, M>(stream: &mut S, session: &Session, message: &M) -> io::Result<()>
 where
     S: AsyncWrite + Unpin,
     M: Message,
@@ -85,7 +85,7 @@ where
     frame::write_sized(stream, &[bytes.as_slice(), &proof].concat()).await
 }
 
-async fn receive<S, M>(stream: &mut S, session: &Session) -> Result<M, HandshakeError>
+pub(super) async fn receive<S, M>(stream: &mut S, session: &Session) -> Result<M, HandshakeError>
 where
     S: AsyncRead + Unpin,
     M: Message,

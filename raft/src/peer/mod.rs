@@ -15,6 +15,7 @@
 //! - [`authorize`]: whether to talk to an authenticated node.
 //! - [`connector`]: connects to a single address.
 //! - [`incarnation`]: detects and fences processes that run on a copy of a data directory.
+//! - [`introduction`]: tells a node without an id where the HTTP ports are.
 //! - [`message`]: requests, replies and their encoding.
 //! - [`connection`]: an open outbound connection.
 //! - [`endpoint`]: a name, with one of its addresses.
@@ -36,6 +37,7 @@ pub(crate) mod endpoint;
 pub(crate) mod frame;
 pub(crate) mod handshake;
 pub(crate) mod incarnation;
+pub(crate) mod introduction;
 pub(crate) mod latency;
 pub(crate) mod message;
 pub(crate) mod node_info;

@@ -1,11 +1,14 @@
 //! The information that a node sends about itself in a handshake.
 
+use crate::api::PeerCredentials;
 use crate::local::LocalNode;
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::Ordering;
 use storage::access::AccessPolicy;
 use storage::{ClusterVersion, LogId, Vote};
 
+/// The id of a caller that has none yet, and only wants an [introduction](super::introduction). No member has it.
+pub(super) const NAMELESS: u64 = 0;
 /// Capability: the node switches to TLS after the handshake.
 pub(crate) const ENCRYPTS: u64 = 2;
 /// State: the node has no leader. A vote alone does not show that, because it outlasts the leader's majority.
@@ -43,12 +46,28 @@ impl NodeInfo {
             directory_id: local.directory_id,
             capabilities: capabilities(local.options.offered_version(), local.options.known_version)
                 | access_hash(&local.options.upgrade.access)
-                | encrypts(local)
+                | encrypts(&local.options.credentials.load())
                 | leaderless,
             vote: log.vote,
             last: log.last,
             members_at: local.members.load().committed.at,
             tail_truncated: local.directory.truncated_tail().is_some(),
+        }
+    }
+
+    /// Returns the info of a [`NAMELESS`] caller.
+    pub(super) fn nameless(credentials: &PeerCredentials) -> Self {
+        Self {
+            cluster_id: None,
+            node_id: NAMELESS,
+            directory_id: 0,
+            capabilities: capabilities(ClusterVersion::KNOWN, ClusterVersion::KNOWN)
+                | encrypts(credentials)
+                | LEADERLESS,
+            vote: None,
+            last: None,
+            members_at: None,
+            tail_truncated: false,
         }
     }
 
@@ -85,8 +104,8 @@ fn access_hash(access: &AccessPolicy) -> u64 {
     twox_hash::XxHash3_64::oneshot(text.as_bytes()) & ACCESS_BITS
 }
 
-fn encrypts(local: &LocalNode) -> u64 {
-    local.options.credentials.load().tls_after_proof().map_or(0, |_| ENCRYPTS)
+fn encrypts(credentials: &PeerCredentials) -> u64 {
+    credentials.tls_after_proof().map_or(0, |_| ENCRYPTS)
 }
 
 fn capabilities(offered: ClusterVersion, known: ClusterVersion) -> u64 {

@@ -5,6 +5,7 @@ use super::connection::write_frames;
 use super::connector::Connector;
 use super::frame::{self, Frame, Kind};
 use super::handshake::ChannelKind;
+use super::introduction::Introduction;
 use super::message::{self, Reply, Request};
 use super::slots::{ConnectionSlots, Slot};
 use super::stream::{BoxedStream, PeerNetwork};
@@ -40,6 +41,9 @@ pub(crate) trait RpcHandler: Send + Sync + 'static {
     /// Creates the handler for one connection. It holds per-connection state, such as a partially received
     /// snapshot.
     fn connection(self: Arc<Self>, from: Caller, channel: ChannelKind) -> Box<dyn ConnectionHandler>;
+
+    /// Returns what a node without an id is told.
+    fn introduction(&self) -> Introduction;
 }
 
 /// Handles the requests on one connection.
@@ -109,7 +113,7 @@ async fn serve(
     slot: &Slot,
     handler: Arc<dyn RpcHandler>,
 ) {
-    let Some(conn) = shake_hands(connector, stream, from).await else { return };
+    let Some(conn) = shake_hands(connector, stream, from, || handler.introduction()).await else { return };
     let CallerConnection { stream, caller, channel, ended } = conn;
     let local = connector.local();
     slot.authenticated(caller.info.node_id, channel, caller.is_member(local));

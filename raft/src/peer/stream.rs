@@ -60,6 +60,11 @@ impl TcpPeers {
         Self { listener: Mutex::new(Some(Arc::new(listener))), closed: CancellationToken::new() }
     }
 
+    /// Returns a network that only connects.
+    pub(super) fn unbound() -> Self {
+        Self { listener: Mutex::new(None), closed: CancellationToken::new() }
+    }
+
     /// Closes the port, even if handles to the node still exist.
     pub fn close(&self) {
         self.closed.cancel();

@@ -103,7 +103,7 @@ async fn newer_caller_is_refused_with_a_rate_limited_warning() {
         let caller = Client { protocol: LATER, ..client(SECRET) };
         let (called, taken) = tokio::join!(
             handshake::connect(&mut near, caller),
-            shake_hands(&connector, Box::new(far), "10.0.0.1:40000")
+            shake_hands(&connector, Box::new(far), "10.0.0.1:40000", Default::default)
         );
         assert!(taken.is_none());
         let Err(HandshakeError::Refused(refusal, _)) = called else { panic!("{called:?}") };
@@ -195,8 +195,10 @@ async fn build_below_the_oldest_served_version_is_refused_in_both_directions() {
 
     let (mut near, far) = tokio::io::duplex(4096);
     let caller = Client { target: 1, target_directory: None, info: of_version_8(2), ..client(SECRET) };
-    let (called, taken) =
-        tokio::join!(handshake::connect(&mut near, caller), shake_hands(&connector, Box::new(far), "b:1"));
+    let (called, taken) = tokio::join!(
+        handshake::connect(&mut near, caller),
+        shake_hands(&connector, Box::new(far), "b:1", Default::default)
+    );
     assert!(taken.is_none());
     assert!(matches!(called, Err(HandshakeError::Refused(Refusal::OtherVersion(LATER), _))), "{called:?}");
 }

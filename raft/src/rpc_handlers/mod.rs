@@ -11,6 +11,7 @@ use crate::local::IncarnationRefusal;
 use crate::membership::succession::Presence;
 use crate::peer::callers::Caller;
 use crate::peer::handshake::ChannelKind;
+use crate::peer::introduction::Introduction;
 use crate::peer::message::{Reply, Request};
 use crate::peer::server::{ConnectionHandler, Handled, RpcHandler};
 use calls::CallRpc;
@@ -47,6 +48,18 @@ impl RpcHandler for PeerRpc {
             snapshot: SnapshotReceiver::default(),
             _presence: presence,
         })
+    }
+
+    fn introduction(&self) -> Introduction {
+        let CallRpc { local, applied, .. } = &self.calls;
+        let (members, table) = (local.members.snapshot(), applied.table());
+        let addresses = members.effective.nodes.iter().filter_map(|(id, contact)| {
+            Some((contact.address.clone(), table.addresses_of(*id)?.http.as_ref()?.to_string()))
+        });
+        Introduction {
+            cluster_id: local.directory.cluster_id().unwrap_or_default(),
+            addresses: addresses.collect(),
+        }
     }
 }
 

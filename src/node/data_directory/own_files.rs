@@ -23,9 +23,17 @@ pub(crate) const KV_IMPORTED_FILE: &str = "java-kv-imported";
 pub(crate) const GIVEN_SETTINGS_FILE: &str = "given-settings";
 /// Below cluster version 10, what the node has enforced under 0.2.0 because the other voters did.
 pub(crate) const INHERITED_ACL_FILE: &str = "inherited-acl";
+/// Says that `replaceLostData` has given the node its id, and whether it takes the place of a `voter` or a `learner`.
+pub(crate) const REPLACEMENT_FILE: &str = "replacement";
 /// A node's files beside those of the storage.
-const NOTES: [&str; 5] =
-    [ADOPTED_FILE, KV_PENDING_FILE, KV_IMPORTED_FILE, GIVEN_SETTINGS_FILE, INHERITED_ACL_FILE];
+const NOTES: [&str; 6] = [
+    REPLACEMENT_FILE,
+    ADOPTED_FILE,
+    KV_PENDING_FILE,
+    KV_IMPORTED_FILE,
+    GIVEN_SETTINGS_FILE,
+    INHERITED_ACL_FILE,
+];
 /// With a cluster id, the directory to which `recover` moves the former files.
 pub(super) const OLD_FILES_PREFIX: &str = "before-";
 

@@ -9,7 +9,7 @@ pub(super) mod host_limits;
 pub(super) mod kv_differences;
 pub(super) mod kv_import;
 pub(super) mod left_behind;
-pub(super) mod pod;
 pub(super) mod publication;
 mod recorded_settings;
+pub(super) mod replacement;
 pub(super) mod sole_sessions;

@@ -5,6 +5,7 @@ mod client_port;
 mod embedded;
 mod former_commands;
 mod identity;
+mod lost_data;
 mod maintenance;
 mod member_addresses;
 mod old_builds;

@@ -117,7 +117,8 @@ fn the_runbook_replaces_adds_and_removes_a_node() {
         ("d.example:9976", &peers),
         ("e.example:9976", &added),
     ];
-    let [serve, replace, check, serve_more, add, check_more, transfer, rehearse, remove] =
+    // `lost_data` runs the first two.
+    let [_, _, serve, replace, check, serve_more, add, check_more, transfer, rehearse, remove] =
         commands_of("members.md", &replaced);
     nodes.push(serve_with(&serve, &peers));
     let waits = until_prints(5, &format!("status --http {}", nodes[2].http()), "members promote 4");

@@ -78,10 +78,10 @@ fn server_flags(file: &str) -> String {
     format!("-Dtls.test.mode.enable=false -Dtls.server.certPath={file} -Dtls.server.keyPath={file}")
 }
 
-struct Authority(CertifiedIssuer<'static, KeyPair>);
+pub(crate) struct Authority(pub(crate) CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let mut parameters = CertificateParams::default();
         parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         parameters.distinguished_name.push(DnType::CommonName, "authority");
@@ -89,7 +89,7 @@ impl Authority {
     }
 
     /// Issues a certificate, and returns it with its key as one PEM string.
-    fn issue(&self, host: &str) -> String {
+    pub(crate) fn issue(&self, host: &str) -> String {
         self.issue_until(host, 2200)
     }
 

@@ -152,6 +152,14 @@ impl StoppedNode {
         self
     }
 
+    /// Restarts the node with more flags, which a later restart lacks. Does not wait for it to serve.
+    pub(crate) fn start_once_with(&self, flags: &[&str]) -> Node {
+        let arguments: Vec<_> = self.arguments.iter().map(String::as_str).collect();
+        let mut node = Node::start_unready(&self.data, &[&arguments, flags].concat());
+        node.arguments.clone_from(&self.arguments);
+        node
+    }
+
     /// Deletes the data directory.
     pub(crate) fn wiped(self) -> Self {
         std::fs::remove_dir_all(&self.data).unwrap();

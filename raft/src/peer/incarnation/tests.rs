@@ -90,7 +90,8 @@ impl PeerNetwork for Hosts {
             let process = process.ok_or(io::ErrorKind::ConnectionRefused)?;
             let (near, far) = tokio::io::duplex(4096);
             tokio::spawn(async move {
-                let caller = callers::shake_hands(&process, Box::new(far), "a caller").await;
+                let caller =
+                    callers::shake_hands(&process, Box::new(far), "a caller", Default::default).await;
                 if let Some(caller) = caller {
                     caller.ended.cancelled().await;
                 }
@@ -271,7 +272,10 @@ async fn killed_process_is_not_mistaken_for_a_duplicate() {
         send(&mut near, &session, &answer).await.unwrap();
         drop(near);
     };
-    let (taken, ()) = tokio::join!(callers::shake_hands(&first, Box::new(far), "10.0.0.2:40000"), last_words);
+    let (taken, ()) = tokio::join!(
+        callers::shake_hands(&first, Box::new(far), "10.0.0.2:40000", Default::default),
+        last_words
+    );
     assert!(taken.is_none());
     assert_eq!(alerts(&first), "");
 }

@@ -1,10 +1,9 @@
 //! Settings from environment variables. Every key in the properties file has a corresponding variable.
 
-use super::upstream::ENVIRONMENT_KEY;
-use super::{PropertiesFile, settings};
+use super::PropertiesFile;
+use super::table::keys;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use storage::settings::replicated_settings;
 
 pub(super) const PREFIX: &str = "RAFT_NAMESRV_";
 
@@ -18,12 +17,6 @@ pub(super) fn variable(key: &str) -> String {
         name.push(if letter == '.' { '_' } else { letter.to_ascii_uppercase() });
     }
     name
-}
-
-/// Returns the keys that have an effect.
-pub(super) fn keys() -> impl Iterator<Item = &'static str> {
-    let keys = settings().map(|setting| setting.key).chain(replicated_settings().map(|setting| setting.name));
-    keys.chain([ENVIRONMENT_KEY])
 }
 
 /// Overrides the values in `file` with environment variables, ignoring empty ones. Returns the variables that

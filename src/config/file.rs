@@ -1,7 +1,7 @@
 //! The properties file. It uses Java's keys where they exist, and our own otherwise.
 
 use super::value::parse_replicated;
-use super::{environment, java_keys};
+use super::{java_keys, table};
 use crate::limits::SETTINGS_FILE_BYTES_MAX;
 use crate::remoting::protocol::properties::{self, Syntax};
 use crate::util::text::{self, Line};
@@ -106,7 +106,7 @@ impl PropertiesFile {
 /// ignores all other lines, so they may be in any encoding.
 fn is_used(key: &str) -> bool {
     let name = key.split(char::REPLACEMENT_CHARACTER).find(|part| !part.is_empty());
-    environment::keys().chain([java_keys::KV_FILE_KEY]).any(|used| Some(used) == name)
+    table::keys().chain([java_keys::KV_FILE_KEY]).any(|used| Some(used) == name)
 }
 
 /// Reads a file that contains only replicated settings. Returns their values and any warnings.

@@ -4,9 +4,9 @@
 use super::LOG_FILE_KEY;
 use super::java_keys::KV_FILE_KEY;
 use super::kv_file::{JavaKvFile, KvConfigFile, KvImport};
-use super::{Config, PropertiesFile, environment};
+use super::{Config, PropertiesFile, table};
 use crate::node::data_directory::{self, KV_PENDING_FILE, holds_a_node, is_in_use};
-use crate::util::text::shell_word;
+use crate::util::advice::shell_word;
 use crate::util::{paths, text};
 use nix::unistd::{Uid, User};
 use rustix::fs::Access;
@@ -148,7 +148,7 @@ fn setting(option: &str) -> Option<(&str, &str)> {
     let (name, text) = option.strip_prefix("-D")?.split_once('=')?;
     let key = RENAMED.iter().find(|(java, _)| *java == name).map_or(name, |(_, key)| key);
     // Pass unknown tls.* keys through, so that typos are reported.
-    (key.starts_with("tls.") || environment::keys().any(|known| known == key)).then_some((key, text))
+    (key.starts_with("tls.") || table::keys().any(|known| known == key)).then_some((key, text))
 }
 
 impl Config {

@@ -1,7 +1,7 @@
 //! Unknown keys that were probably meant to be one of ours. With such a key ignored, a node may create a cluster of its
 //! own or use another directory, and correcting the key later does not undo that.
 
-use super::environment;
+use super::{environment, table};
 
 /// A shorter key is not taken for a typo, or for the beginning of a longer one.
 const LETTERS_MIN: usize = 4;
@@ -18,7 +18,7 @@ pub(crate) fn near_miss(given: &str) -> Option<String> {
         return None;
     }
     let typos_max = if typed.len() < LETTERS_FOR_TWO_TYPOS { 1 } else { 2 };
-    let similar = environment::keys().filter_map(|key| {
+    let similar = table::keys().filter_map(|key| {
         let ours = letters(key);
         let distance = strsim::osa_distance(&typed, &ours);
         (distance <= typos_max || ours.starts_with(&typed)).then_some((distance, key))
@@ -67,7 +67,7 @@ mod tests {
             .lines()
             .filter(|line| !line.starts_with('#'));
         let mut refused = Vec::new();
-        for key in keys.filter(|key| environment::keys().all(|ours| ours != *key)) {
+        for key in keys.filter(|key| table::keys().all(|ours| ours != *key)) {
             let mut file = PropertiesFile::default();
             file.put(key, "1", "test".to_owned());
             refused.extend(

@@ -5,7 +5,8 @@ mod security;
 
 use super::LOG_FILE_KEY;
 use super::setting::{Group, Setting, Slot};
-use super::upstream::{DOMAIN_KEY, LIST_KEY, SUBGROUP_KEY};
+use super::upstream::{DOMAIN_KEY, ENVIRONMENT_KEY, LIST_KEY, SUBGROUP_KEY};
+use storage::settings::replicated_settings;
 
 const DAY_S: u64 = 86_400;
 const DAY_MS: u64 = DAY_S * 1000;
@@ -18,6 +19,12 @@ const GIB: u64 = 1 << 30;
 /// Returns all node settings in display order.
 pub(crate) fn settings() -> impl Iterator<Item = &'static Setting> {
     GENERAL.iter().chain(security::SECURITY)
+}
+
+/// Returns the keys that have an effect.
+pub(super) fn keys() -> impl Iterator<Item = &'static str> {
+    let keys = settings().map(|setting| setting.key).chain(replicated_settings().map(|setting| setting.name));
+    keys.chain([ENVIRONMENT_KEY])
 }
 
 const GENERAL: &[Setting] = &[

@@ -2,13 +2,18 @@
 //! missing disk gives "File exists".
 
 use super::paths::absolute;
-use super::text::shell_word;
 use rustix::io::Errno;
 use rustix::process::geteuid;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+
+/// Quotes a word of an advised command for the shell, if necessary.
+pub(crate) fn shell_word(word: &str) -> String {
+    // NUL is the only cause of an error.
+    shlex::Quoter::new().allow_nul(true).quote(word).unwrap_or_default().into_owned()
+}
 
 /// Describes the failure to read a file that the user has named.
 pub(crate) fn unreadable(path: &Path, error: &io::Error) -> String {

@@ -116,12 +116,6 @@ pub(crate) fn ascii_form(character: char) -> char {
     }
 }
 
-/// Quotes a word for the shell, if necessary.
-pub(crate) fn shell_word(word: &str) -> String {
-    // NUL is the only cause of an error.
-    shlex::Quoter::new().allow_nul(true).quote(word).unwrap_or_default().into_owned()
-}
-
 /// Splits a list into its non-empty items.
 pub(crate) fn list(text: &str) -> Vec<String> {
     let text = ascii_punctuation(text);

@@ -3,8 +3,8 @@
 use super::report::Report;
 use crate::cli::Failure;
 use crate::node::data_directory::{LockedDirectory, REVISION_BUMP, plan_cluster};
+use crate::util::advice::shell_word;
 use crate::util::paths;
-use crate::util::text::shell_word;
 use raft::{Member, NewCluster};
 use rustix::fs::Mode;
 use std::path::PathBuf;

@@ -1,8 +1,8 @@
 //! The error for a topic that no nameserver has.
 
 use crate::cli::{Failure, topics};
+use crate::util::advice::shell_word;
 use crate::util::near_miss::suggestion;
-use crate::util::text::shell_word;
 use std::time::Duration;
 
 /// `denying` has all nameservers that lack the topic, and `address` is one of them.

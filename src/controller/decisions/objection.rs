@@ -2,7 +2,7 @@
 
 use super::restarts::{Doubt, WAIT_TIMEOUTS};
 use super::shortfall::Shortfall;
-use crate::util::text::shell_word;
+use crate::util::advice::shell_word;
 use std::time::Duration;
 
 /// The brokers' default `slaveTimeout`.

@@ -8,7 +8,7 @@ use crate::controller::decisions::observed::Observed;
 use crate::controller::decisions::rules::Refusal;
 use crate::controller::decisions::uncopied_topics::UncopiedTopics;
 use crate::liveness::Survey;
-use crate::util::text::shell_word;
+use crate::util::advice::shell_word;
 use raft::{Alert, AlertKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

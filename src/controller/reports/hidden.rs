@@ -2,8 +2,8 @@
 
 use super::NAMED_MAX;
 use crate::controller::decisions::hidden_topics::HiddenTopics;
+use crate::util::advice::shell_word;
 use crate::util::phrases::counted;
-use crate::util::text::shell_word;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use storage::RouteInfo;

@@ -9,7 +9,7 @@ use crate::controller::decisions::replacement::{ReplacementObjection, may_replac
 use crate::controller::decisions::restarts::Doubt;
 use crate::controller::decisions::winner::{self, Occasion};
 use crate::controller::decisions::{fence, recovery, step_down};
-use crate::util::text::shell_word;
+use crate::util::advice::shell_word;
 use serde::{Deserialize, Serialize};
 use storage::controller::{Candidate, GroupPhase, id_list};
 

@@ -5,7 +5,7 @@ pub(crate) mod explained;
 mod links;
 
 use crate::api::{AlertView, ClusterView, MemberView, NodeView, StatusView};
-use crate::util::text::shell_word;
+use crate::util::advice::shell_word;
 use raft::{AlertCode, AlertKey, ClusterKey};
 use std::collections::BTreeSet;
 

@@ -4,7 +4,7 @@ use crate::api::StatusView;
 use crate::config::given_settings::COMPARED_KEYS;
 use crate::node::RunningNode;
 use crate::security::access::{AccessPolicy, AclMode};
-use crate::util::text::shell_word;
+use crate::util::advice::shell_word;
 use raft::util::join_all;
 use raft::{AlertKey, NodeId};
 use std::collections::BTreeMap;

@@ -5,7 +5,7 @@ use crate::config::given_settings::{GivenSettings, News};
 use crate::config::upstream::ENVIRONMENT_KEY;
 use crate::namesrv::service::Ready;
 use crate::node::RunningNode;
-use crate::util::text::shell_word;
+use crate::util::advice::shell_word;
 use futures_util::future::join;
 use raft::Phase;
 use std::path::Path;

@@ -6,7 +6,7 @@ use crate::api::Namespaces;
 use crate::config::kv_file::KvConfigFile;
 use crate::node::RunningNode;
 use crate::node::data_directory::{KV_IMPORTED_FILE, replace_file};
-use crate::util::text::shell_word;
+use crate::util::advice::shell_word;
 use raft::util::{blocking, on_thread};
 use raft::{AlertKey, AppliedEntry};
 use sha2::{Digest, Sha256};

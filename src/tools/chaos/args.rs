@@ -4,7 +4,7 @@ use super::cluster::Commands;
 use super::nemesis::Kind;
 use crate::cli::Failure;
 use crate::cli::target::Addresses;
-use crate::util::text::shell_word;
+use crate::util::advice::shell_word;
 use clap::ValueEnum;
 use std::path::PathBuf;
 

@@ -11,7 +11,7 @@ use super::recorder::Recorder;
 use super::workload::{BROKER_TIMEOUT, NAMESPACE, Workload, count_controllers};
 use crate::cli::{Failure, output};
 use crate::tools::dev::stop_signal;
-use crate::util::text::shell_word;
+use crate::util::advice::shell_word;
 use raft::util::spawn;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};

@@ -8,7 +8,7 @@ use crate::cli::Failure;
 use crate::cli::output;
 use crate::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
 use crate::node::logging::LOG_VARIABLE;
-use crate::util::text::shell_word;
+use crate::util::advice::shell_word;
 use futures_util::future::select_all;
 use raft::util::{join_all, spawn};
 use rustix::process::Signal;

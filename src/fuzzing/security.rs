@@ -87,7 +87,11 @@ pub(super) fn client() -> ClientConnection {
 fn read_all(session: &mut TlsSession, socket: &mut Socket) -> Vec<Vec<u8>> {
     let read = || {
         let mut buffer = BytesMut::with_capacity(2 * socket.piece_bytes);
-        session.read(socket, &mut buffer).ok().filter(|bytes| *bytes > 0).map(|_| buffer.to_vec())
+        let mut read = session.read(socket, &mut buffer);
+        while session.has_handshake_step() {
+            read = session.process().and_then(|()| session.read(socket, &mut buffer));
+        }
+        read.ok().filter(|bytes| *bytes > 0).map(|_| buffer.to_vec())
     };
     std::iter::from_fn(read).collect()
 }

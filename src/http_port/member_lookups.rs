@@ -44,7 +44,7 @@ fn parse_answer(answer: &[u8]) -> Result<Value, LookupError> {
 /// Executes a lookup on this node.
 pub(super) async fn look_up_here(running: &RunningNode, lookup: Lookup) -> Result<Value, LookupError> {
     let running = running.clone();
-    let answer = raft::background(move || lookup.answer(&running)).await;
+    let answer = raft::util::report(move || lookup.answer(&running)).await;
     answer.map_err(LookupError::unavailable)
 }
 

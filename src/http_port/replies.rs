@@ -23,9 +23,9 @@ pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a response whose size is known in advance waits for the budget.
 const BUDGET_WAIT: Duration = Duration::from_millis(2500);
 
-/// Builds and encodes a document in the background.
+/// Builds and encodes a document when it is its turn among the reports.
 pub(super) async fn json<T: Serialize>(build: impl FnOnce() -> T + Send + 'static) -> Response {
-    let response = raft::background(|| Json(build()).into_response()).await;
+    let response = raft::util::report(|| Json(build()).into_response()).await;
     response.map_err(aborted).into_response()
 }
 
@@ -38,7 +38,7 @@ pub(super) async fn precharged_json(
     let charge = running.service.budgets().replies.charge_by(Instant::now() + BUDGET_WAIT, bytes_max).await;
     let mut charge = charge.ok_or_else(busy)?;
     // The work goes on if the client leaves, so it holds the charge.
-    let encoded = raft::background(move || {
+    let encoded = raft::util::report(move || {
         let mut bytes = Vec::with_capacity(bytes_max);
         encode(&mut bytes)?;
         charge.shrink_to(bytes.len());

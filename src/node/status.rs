@@ -5,7 +5,7 @@ use super::running::{RunningNode, guard_alert};
 use crate::api::{CountsView, MemberView, NodeAlert, StatusView};
 use crate::liveness::GuardStatus;
 use crate::namesrv::service::{NotReady, Ready};
-use raft::util::on_thread;
+use raft::util::report;
 use raft::{Alert, AlertKey, ClusterKey, MemberStatus, Phase, Status};
 use storage::{ClusterVersion, RouteInfo};
 
@@ -90,7 +90,7 @@ impl RunningNode {
             ..StatusView::new(&self.node.status(), &Readiness::new(self, &verdict), guard, &table)
         };
         if with_hash {
-            let hash = on_thread(move || table.state_hash().total).await;
+            let hash = report(move || table.state_hash().total).await;
             view.state_hash = hash.ok().map(|hash| format!("{hash:032x}"));
         }
         view

@@ -22,6 +22,8 @@ pub(crate) struct TlsSession {
     encrypted_bytes: usize,
     /// Bytes received since the last plaintext or the end of the handshake.
     undecrypted_bytes: usize,
+    /// Whether handshake bytes wait for [`Self::process`].
+    has_handshake_step: bool,
 }
 
 impl TlsSession {
@@ -31,11 +33,23 @@ impl TlsSession {
             early,
             encrypted_bytes: 0,
             undecrypted_bytes: 0,
+            has_handshake_step: false,
         })
     }
 
     pub(super) fn is_handshaking(&self) -> bool {
         self.connection.is_handshaking()
+    }
+
+    /// Whether a read has stopped at handshake bytes. They are expensive, so the caller decides where [`Self::process`]
+    /// runs.
+    pub(crate) fn has_handshake_step(&self) -> bool {
+        self.has_handshake_step
+    }
+
+    /// Whether the client's first message has been processed.
+    pub(super) fn is_answered(&self) -> bool {
+        self.connection.protocol_version().is_some()
     }
 
     /// Whether a read can make progress without new input.
@@ -44,7 +58,8 @@ impl TlsSession {
     }
 
     /// Decrypts into the spare capacity of `buffer`, which must not be full. Returns 0 if the peer has
-    /// closed. A TLS protocol violation is returned as a wrapped [`rustls::Error`].
+    /// closed. A TLS protocol violation is returned as a wrapped [`rustls::Error`]. After `WouldBlock`, check
+    /// [`Self::has_handshake_step`].
     pub(crate) fn read(
         &mut self,
         socket: &mut (impl Read + Write),
@@ -64,13 +79,24 @@ impl TlsSession {
     }
 
     fn receive(&mut self, socket: &mut impl Read) -> io::Result<()> {
-        self.undecrypted_bytes += if self.early.is_empty() {
+        let bytes = if self.early.is_empty() {
             // An empty `Bytes` would keep the whole first buffer alive.
             self.early = Bytes::new();
             self.connection.read_tls(socket)?
         } else {
             self.connection.read_tls(&mut (&mut self.early).reader())?
         };
+        self.undecrypted_bytes += bytes;
+        if bytes > 0 && self.is_handshaking() {
+            self.has_handshake_step = true;
+            return Err(ErrorKind::WouldBlock.into());
+        }
+        self.process()
+    }
+
+    /// Processes the bytes that have been received.
+    pub(crate) fn process(&mut self) -> io::Result<()> {
+        self.has_handshake_step = false;
         let was_handshaking = self.is_handshaking();
         let state = self.connection.process_new_packets().map_err(io::Error::other)?;
         if state.plaintext_bytes_to_read() > 0 || was_handshaking != self.is_handshaking() {

@@ -17,7 +17,7 @@ pub use eviction_queue::{EvictionQueue, Ticket};
 pub use histogram::Histogram;
 pub use lookups::{Lookup, Lookups};
 pub use niceness::{niceness, set_niceness};
-pub use offload::{Cost, Priority, background, blocking, offload};
+pub use offload::{Cost, Priority, Turn, background, blocking, offload, report};
 pub use slow_log::SlowLog;
 pub use supervisor::Supervisor;
 pub use tasks::{join_all, spawn};

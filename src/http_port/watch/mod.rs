@@ -139,7 +139,7 @@ async fn follow(
                 cursor.step(&table).map(|events| events.iter().map(WatchEvent::encode).collect::<String>());
             (text, cursor.feed.is_at_end_of(&table), cursor)
         };
-        let (text, caught_up, moved) = raft::background(step).await.ok()?;
+        let (text, caught_up, moved) = raft::util::report(step).await.ok()?;
         cursor = moved;
         match text {
             Ok(text) if text.is_empty() => {}

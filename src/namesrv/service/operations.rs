@@ -11,6 +11,7 @@ use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
 use crate::remoting::protocol::Reply;
 use crate::remoting::wire::RemotingCommand;
 use raft::Node;
+use raft::util::Priority;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use storage::{Change, RouteInfo};
@@ -77,8 +78,10 @@ async fn plan(
         Verb::Evict | Verb::Release => Observations::collect(liveness, deadline).await,
         _ => Observations::default(),
     };
-    off_thread(move || operations::plan(&operation, &table, &seen)).await?.map_err(|refused| match refused {
-        Refused::NotFound(why) => Reply::error(why).with(REPLY_FIELD, ErrorCode::NotFound.as_str()),
-        Refused::Other(why) => Reply::error(why),
-    })
+    off_thread(Priority::Low.turn().await, move || operations::plan(&operation, &table, &seen))
+        .await?
+        .map_err(|refused| match refused {
+            Refused::NotFound(why) => Reply::error(why).with(REPLY_FIELD, ErrorCode::NotFound.as_str()),
+            Refused::Other(why) => Reply::error(why),
+        })
 }

@@ -12,10 +12,11 @@ use crate::namesrv::handlers::{self, NodeSettings, ReadContext, replies};
 use crate::namesrv::route_cache::RouteCache;
 use crate::remoting::protocol::{ReadMode, ReadOptions, Reply, Request, STALE, VIEW};
 use crate::remoting::wire::RemotingCommand;
+use crate::remoting::wire::codes::request::GET_ROUTEINFO_BY_TOPIC;
 use crate::remoting::wire::codes::result::TOPIC_NOT_EXIST;
 use crate::util::budget::{self, Budgets, has_own_charge};
 use raft::Node;
-use raft::util::{Cost, Priority, offload};
+use raft::util::{Cost, Priority, Turn};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use storage::RouteInfo;
@@ -201,8 +202,8 @@ impl Reader {
         )
     }
 
-    /// Builds a large reply. Waits until the connection's previous large reply has been sent, and charges the
-    /// budget before encoding.
+    /// Builds a large reply. Waits until the connection's previous large reply has been sent, then takes one turn to
+    /// measure the reply and charge the budget, and another to encode it.
     async fn read_large(self: Arc<Self>, read: DelayedRead) -> Reply {
         let permit = timeout_at(read.deadline, Arc::clone(&read.session.large_reply).acquire_owned()).await;
         let Ok(Ok(permit)) = permit else {
@@ -210,10 +211,13 @@ impl Reader {
             return Reply::busy();
         };
         let deadline = read.deadline;
+        let priority =
+            if read.command.code == GET_ROUTEINFO_BY_TOPIC { Priority::Client } else { Priority::Report };
+        let Ok(turn) = timeout_at(deadline, priority.turn()).await else { return Reply::busy() };
         let read = Arc::new(read);
         let estimated = Arc::clone(&read);
         let reader = Arc::clone(&self);
-        let bytes_max = off_thread(move || {
+        let bytes_max = off_thread(turn, move || {
             let request = Request::parse(&estimated.command);
             request.map(|request| handlers::reply_bytes_max(&request, &reader.node.table()))
         });
@@ -224,7 +228,7 @@ impl Reader {
         let Some(mut charge) = self.budgets.replies.charge_by(deadline, bytes_max).await else {
             return Reply::busy();
         };
-        let answer = off_thread(move || {
+        let answer = off_thread(priority.turn().await, move || {
             let answer = |request| {
                 self.answer(&request, read.options, read.viewer(), &self.node.table(), read.is_newest())
             };
@@ -260,7 +264,8 @@ pub(super) fn charged(mut reply: Reply, budgets: &Budgets) -> Reply {
 }
 
 pub(super) async fn off_thread<T: Send + 'static>(
+    turn: Turn,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Reply> {
-    offload(Cost::HIGH, Priority::Normal, work).await.map_err(|_| Reply::error("the read was aborted"))
+    turn.run(Cost::HIGH, work).await.map_err(|_| Reply::error("the read was aborted"))
 }

@@ -30,6 +30,14 @@ impl EndReason {
         Self::Tls(format!("TLS failed: {error}"))
     }
 
+    pub(super) fn of_read(error: std::io::Error) -> Self {
+        error.downcast().map_or(Self::Peer, Self::of_tls)
+    }
+
+    pub(super) fn handshake_timeout() -> Self {
+        Self::Tls("the TLS handshake timed out".into())
+    }
+
     /// Counts and logs the close. Returns which side closed the connection.
     pub(super) fn record(self, context: &ServerContext, peer: SocketAddr) -> ClosedBy {
         let (counters, warnings) = (&context.counters, &context.warnings);

@@ -40,6 +40,7 @@ enum Event {
     Message(ToConnection),
     Read(io::Result<usize>),
     Written(io::Result<()>),
+    HandshakeStep,
     Timer,
 }
 
@@ -122,8 +123,12 @@ impl<S: ClientStream> Connection<S> {
                     }
                 }
                 Event::Read(Ok(0)) | Event::Written(Err(_)) => return EndReason::Peer,
-                Event::Read(Err(error)) => {
-                    return error.downcast().map_or(EndReason::Peer, EndReason::of_tls);
+                Event::Read(Err(error)) => return EndReason::of_read(error),
+                Event::HandshakeStep => {
+                    // Boxed, so that an idle connection stays small.
+                    if let Err(reason) = Box::pin(self.advance_handshake()).await {
+                        return reason;
+                    }
                 }
                 Event::Read(Ok(_)) => self.undecoded = true,
                 Event::Written(Ok(())) => {}
@@ -168,6 +173,9 @@ impl<S: ClientStream> Connection<S> {
             && let Poll::Ready(read) = self.stream.poll_read(cx, &self.decoder)
         {
             return Poll::Ready(Event::Read(read));
+        }
+        if self.stream.tls.as_ref().is_some_and(|tls| tls.has_handshake_step()) {
+            return Poll::Ready(Event::HandshakeStep);
         }
         self.timer.as_mut().poll(cx).map(|()| Event::Timer)
     }
@@ -241,7 +249,7 @@ impl<S: ClientStream> Connection<S> {
             return Some(EndReason::SlowFrame);
         }
         if self.handshake_due().is_some_and(|due| Instant::now() >= due) {
-            return Some(EndReason::Tls("the TLS handshake timed out".into()));
+            return Some(EndReason::handshake_timeout());
         }
         if idle >= FREE_BUFFER_AFTER {
             self.stream.inbound.free_if_empty();

@@ -5,8 +5,9 @@ use super::end_reason::EndReason;
 use crate::remoting::wire::Transport;
 use crate::rocketmq_port::socket::ClientStream;
 use crate::rocketmq_port::tls_session::TlsSession;
+use raft::util::{Cost, Priority, offload};
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 /// TLS handshake timeout, as in Java.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,6 +47,29 @@ impl<S: ClientStream> Connection<S> {
     pub(super) fn handshake_due(&self) -> Option<Instant> {
         let limit = HANDSHAKE_TIMEOUT.min(self.context.options.limits.frame_time);
         self.stream.tls.as_ref().filter(|tls| tls.is_handshaking()).map(|_| self.stream.last_moved + limit)
+    }
+
+    /// Processes the handshake bytes that have arrived. That happens on another thread, so that the lookups of other
+    /// connections do not wait for a signature.
+    pub(super) async fn advance_handshake(&mut self) -> Result<(), EndReason> {
+        let (Some(due), Some(mut tls)) = (self.handshake_due(), self.stream.tls.take()) else {
+            return Ok(());
+        };
+        // Only the first step queues. Otherwise a crowd would leave every handshake half done at its deadline.
+        let turn =
+            if tls.is_answered() { None } else { Some(timeout_at(due, Priority::Client.turn()).await) };
+        if turn.is_some() && self.stream.socket.is_closed_by_peer() {
+            return Err(EndReason::Peer);
+        }
+        let step = move || (tls.process(), tls);
+        let done = match turn {
+            Some(Ok(turn)) if Instant::now() < due => turn.run(Cost::HANDSHAKE, step).await,
+            None if Instant::now() < due => offload(Cost::HANDSHAKE, Priority::Client, step).await,
+            _ => return Err(EndReason::handshake_timeout()),
+        };
+        let (processed, tls) = done.map_err(EndReason::of_read)?;
+        self.stream.tls = Some(tls);
+        processed.map_err(EndReason::of_read)
     }
 
     fn apply_proxy_header(&mut self) {

@@ -8,3 +8,4 @@ mod registration_load;
 #[cfg(target_os = "linux")]
 mod shortages;
 mod ten_thousand_clients;
+mod turns;

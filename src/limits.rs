@@ -76,7 +76,7 @@ pub(crate) const PEER_QUERIES_MAX: usize = 8;
 /// The maximum time an alert can stay acknowledged, so that it is not forgotten.
 pub(crate) const ACKNOWLEDGED_DAYS_MAX: u64 = 30;
 /// The topics without a route that a node remembers for the lost brokers.
-pub(crate) const LOST_TOPICS_MAX: usize = 100_000;
+pub(crate) const LOST_TOPICS_MAX: usize = 1_000_000;
 
 // Logs and files
 

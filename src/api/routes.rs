@@ -47,7 +47,7 @@ routes! {
     CLUSTER_ROUTE: GET "/api/v1/cluster/route", Reader, RouteQuery => Vec<MemberAnswer<RouteLookup>>;
     TOPICS: GET "/api/v1/topics", Reader, TopicsQuery => Page<TopicSummary>;
     CLUSTER_TOPICS: GET "/api/v1/cluster/topics", Reader, TopicsQuery => Vec<MemberAnswer<Page<TopicSummary>>>;
-    LOST_TOPICS: GET "/api/v1/topics/lost", Reader, LostTopicsQuery => Page<LostTopic>;
+    LOST_TOPICS: GET "/api/v1/topics/lost", Reader, LostTopicsQuery => LostTopicsPage;
     BROKERS: GET "/api/v1/brokers", Reader, Freshness => Vec<MarkedBroker>;
     FLEET: GET "/api/v1/fleet", Reader, (FleetQuery, Freshness) => FleetView;
     VIEWS: GET "/api/v1/views", Reader, Freshness => Vec<NamedView>;

@@ -63,6 +63,9 @@ pub(crate) struct TopicsQuery {
     pub(crate) after: Option<String>,
     /// That topic's value in the `sort` column; 0 or 1 for `writable`.
     pub(crate) after_value: i64,
+    /// Select the page that ends before `after`, or without `after` the last page.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) backward: bool,
     /// Sort by this column, then by name in natural order. By default, names are compared by bytes.
     pub(crate) sort: Option<TopicColumn>,
     /// Reverse the order.
@@ -102,6 +105,8 @@ pub(crate) struct TopicSummary {
     pub(crate) read_queues: i64,
     /// The total on all of them, writable or not.
     pub(crate) write_queues: i64,
+    /// The write queues that producers send to.
+    pub(crate) open_write_queues: i64,
     /// Equal digests mean equal routes.
     pub(crate) route_digest: String,
     /// Whether producers have a queue to send to.
@@ -121,6 +126,15 @@ pub(crate) struct LostTopicsQuery {
     pub(crate) offset: usize,
     /// Select only those of this broker name.
     pub(crate) broker: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "LostTopicPage"))]
+pub(crate) struct LostTopicsPage {
+    #[serde(flatten)]
+    pub(crate) page: Page<LostTopic>,
+    /// Whether there may be more than this node remembers.
+    pub(crate) incomplete: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -156,6 +170,17 @@ pub(crate) struct KvPageQuery {
     pub(crate) sort: Option<KvColumn>,
     /// Reverse the order.
     pub(crate) descending: bool,
+    /// Select only the entry with this key in `namespace`, with its whole value.
+    pub(crate) key: Option<String>,
+    /// The namespace of `key`.
+    pub(crate) namespace: String,
+}
+
+impl KvPageQuery {
+    /// Returns the namespace and the key, if one entry is selected.
+    pub(crate) fn entry(&self) -> Option<(&str, &str)> {
+        Some((&self.namespace, self.key.as_deref()?))
+    }
 }
 
 #[derive(Debug, Clone, Copy, Deserialize)]
@@ -172,7 +197,7 @@ pub(crate) enum KvColumn {
 pub(crate) struct KvEntry {
     pub(crate) namespace: String,
     pub(crate) key: String,
-    /// The value's first KiB.
+    /// The value's first KiB, or all of it if the query has a `key`.
     pub(crate) value: String,
     /// The size of the rest.
     pub(crate) bytes_left_out: usize,

@@ -174,7 +174,7 @@ async fn put(client: &mut Client, namespace: &str, key: &str, value: &str) -> Re
 async fn warn_of_unusable_order(client: &mut Client, topic: &str, value: &str) {
     let entry = match facts::route(client, topic).await {
         Ok(route) if !route.is_null() => route::order_entry(value, &route),
-        _ => OrderEntry::new(value, |_| i64::MAX),
+        _ => OrderEntry::new(value, |_| Some((i64::MAX, i64::MAX))),
     };
     if let Some(problem) = entry.problem {
         output::warning(&format!("warning: for topic {topic}, with orderMessageEnable=true: {problem}"));

@@ -2,7 +2,7 @@
 //! and exits as it would have.
 
 use super::Failure;
-use crate::util::printable::{Keep, printable, printable_json};
+use crate::util::printable::{Keep, distinct, printable, printable_json};
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 use std::io::{self, IsTerminal, Write};
@@ -141,7 +141,7 @@ pub(crate) fn table<const N: usize>(header: [&str; N], rows: Vec<[String; N]>) -
     table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
     table.set_header(header);
     for row in rows {
-        table.add_row(row.iter().map(|cell| printable(cell, Keep::Nothing)));
+        table.add_row(row.iter().map(|cell| printable(&distinct(cell), Keep::Nothing).into_owned()));
     }
     let text = table.to_string();
     let trimmed: Vec<&str> = text.lines().map(str::trim_end).collect();

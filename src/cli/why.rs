@@ -4,6 +4,7 @@ use super::{Failure, http, output, output::Format, target::Target};
 use crate::api::{HistoryQuery, HistoryView, MarkedHistory, MemberAnswer, routes};
 use crate::namesrv::health::{LostTopics, Mark, Unlisted};
 use crate::security::access::{AuditQuery, RequestRecord};
+use crate::util::printable::distinct;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use std::time::{Duration, UNIX_EPOCH};
 use storage::route_info::Section;
@@ -158,7 +159,7 @@ fn print_health(
         output::line(&format!("{} has no writable queue", history.about))?;
     }
     for name in marked.iter().take(MARKED_MAX) {
-        output::line(&format!("{}: {}", name.broker, Mark::list(&name.marks)))?;
+        output::line(&format!("{}: {}", distinct(&name.broker), Mark::list(&name.marks)))?;
     }
     if marked.len() > MARKED_MAX {
         output::line(&format!("{} more broker names are marked; see --json", marked.len() - MARKED_MAX))?;

@@ -14,6 +14,7 @@ use describe::{describe, describe_queues, names};
 use std::collections::BTreeSet;
 use storage::RouteInfo;
 use storage::command::Name;
+use storage::directives::Directive;
 use storage::outcome::Event;
 use storage::route_info::{AuditRecord, Section};
 
@@ -179,6 +180,14 @@ impl RecordView {
             && table.last_deletion(topic).is_none_or(|deleted| deleted < record.at)
         {
             view.what.push_str(": its master no longer lists it");
+        }
+        // Below cluster version 10, only the tables have a drain's reason, for as long as it lasts.
+        if let Event::DrainChanged { broker, drained: true } = &record.event
+            && table.drain(broker).is_some_and(|origin| origin.unix_ms == record.origin.unix_ms)
+            && let Some(given) =
+                table.directive(broker, Directive::Drain).filter(|given| !given.reason.is_empty())
+        {
+            view.what = format!("{} ({})", view.what, given.reason);
         }
         Some(view)
     }

@@ -6,8 +6,8 @@ mod topics;
 use super::history::{Handovers, add_topic_details};
 use super::route::{route_body, route_json};
 use crate::api::{
-    ChangesQuery, KvColumn, KvEntry, KvPageQuery, LostTopic, LostTopicsQuery, Page, RecordView, RouteLookup,
-    RouteQuery, SectionedRecord, TopicsQuery,
+    ChangesQuery, KvColumn, KvEntry, KvPageQuery, LostTopic, LostTopicsPage, LostTopicsQuery, Page,
+    RecordView, RouteLookup, RouteQuery, SectionedRecord, TopicsQuery,
 };
 use crate::namesrv::health::{OrderEntry, Routeless};
 use crate::namesrv::suspensions::routed_queues;
@@ -18,7 +18,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use storage::RouteInfo;
 use storage::command::Name;
-use storage::directives::Directive;
 use storage::route_info::Section;
 
 const PAGE_ITEMS: usize = 50;
@@ -83,6 +82,7 @@ pub(super) fn kv(table: &RouteInfo, query: &KvPageQuery) -> Page<KvEntry> {
     let mut total = 0;
     // The history names an entry in this form.
     let found = all
+        .filter(|(namespace, key, _)| query.entry().is_none_or(|wanted| wanted == (*namespace, *key)))
         .filter(|(namespace, key, _)| query.search.is_empty() || matches(&[&format!("{namespace}/{key}")]))
         .inspect(|_| total += 1);
     let entries = first(found, query.offset.saturating_add(PAGE_ITEMS), |a, b| {
@@ -94,7 +94,8 @@ pub(super) fn kv(table: &RouteInfo, query: &KvPageQuery) -> Page<KvEntry> {
         directed(order, query.descending)
     });
     let items = entries.into_iter().skip(query.offset).map(|(namespace, key, value)| {
-        let (shown, rest) = value.split_at(value.floor_char_boundary(VALUE_BYTES_MAX));
+        let bytes_max = if query.entry().is_some() { value.len() } else { VALUE_BYTES_MAX };
+        let (shown, rest) = value.split_at(value.floor_char_boundary(bytes_max));
         KvEntry {
             namespace: namespace.into(),
             key: key.into(),
@@ -109,18 +110,15 @@ pub(super) fn lost_topics(
     table: &RouteInfo,
     routeless: &Routeless,
     query: &LostTopicsQuery,
-) -> Page<LostTopic> {
-    let matches = matcher(&query.search);
-    let selects = |(topic, broker): &(Name, Name)| {
-        query.broker.as_ref().is_none_or(|wanted| wanted == broker) && matches(&[topic, broker])
-    };
-    let by_topic = routeless.topics.chunk_by(|a, b| a.0 == b.0);
-    let found: Vec<_> = by_topic.filter(|pairs| pairs.iter().any(selects)).collect();
-    let items = found.iter().skip(query.offset).map(|pairs| LostTopic {
-        name: pairs[0].0.clone(),
-        brokers: pairs.iter().map(|(_, broker)| broker.clone()).collect(),
+) -> LostTopicsPage {
+    let (matches, broker) = (matcher(&query.search), query.broker.as_deref());
+    let found: Vec<&Name> = routeless.topics(broker, |name| matches(&[name])).collect();
+    let items = found.iter().skip(query.offset).map(|name| LostTopic {
+        name: (*name).clone(),
+        brokers: routeless.hosts_of(name).into_iter().cloned().collect(),
     });
-    page(table, found.len(), query.offset, items)
+    let page = page(table, found.len(), query.offset, items);
+    LostTopicsPage { page, incomplete: routeless.is_incomplete(broker) }
 }
 
 /// The history, newest first.
@@ -139,19 +137,10 @@ pub(super) fn changes(table: &RouteInfo, query: &ChangesQuery) -> Page<Sectioned
     let found: Vec<_> = selected
         .filter(|SectionedRecord { record, .. }| {
             let revision = format!("revision {}", record.revision);
-            let explained = with_drain_reason(table, record).unwrap_or_default();
-            matches(&[&record.what, &record.kind, &record.peer, &revision, &explained])
+            matches(&[&record.what, &record.kind, &record.peer, &revision])
         })
         .collect();
     page(table, found.len(), query.offset, found.into_iter().skip(query.offset))
-}
-
-/// Returns the sentence as the page shows it, if the record began a drain that still lasts and has a reason.
-fn with_drain_reason(table: &RouteInfo, record: &RecordView) -> Option<String> {
-    let broker = record.broker.as_deref()?;
-    let is_current = record.kind == "brokerDrained" && table.drain(broker)?.unix_ms == record.unix_ms;
-    let given = table.directive(broker, Directive::Drain).filter(|_| is_current)?;
-    Some(format!("{} ({})", record.what, given.reason))
 }
 
 #[cfg(test)]

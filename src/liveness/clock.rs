@@ -25,6 +25,11 @@ pub(super) struct Now {
 }
 
 impl Now {
+    #[cfg(test)]
+    pub(super) fn at(time: Duration) -> Self {
+        Self { running: time, in_service: time }
+    }
+
     /// Returns how long this process has been in service.
     pub(super) fn in_service_for(self) -> Duration {
         self.in_service.saturating_sub(ORIGIN)
@@ -103,6 +108,11 @@ impl InServiceClock {
     pub(super) fn reach_leader(&mut self) {
         self.leader_contact = Some(self.now.running);
         self.reach_majority();
+    }
+
+    /// Returns whether the in-service time is advancing.
+    pub(super) fn is_in_service(&self) -> bool {
+        self.leader_contact.is_some_and(|at| self.now.running < at + CONTACT_TIMEOUT)
     }
 
     /// Records that a majority of the voters, including this node, has replied within [`CONTACT_TIMEOUT`].

@@ -237,8 +237,8 @@ impl Liveness {
         self.driver.with(|tracker| tracker.idle_times()).remove(broker)
     }
 
-    /// Returns the idle times of all brokers from the leader, or this node's own if the leader does not reply
-    /// by the deadline.
+    /// Returns the idle times of the brokers that the cluster has heard, or of those that are connected to this node
+    /// if the leader does not reply by the deadline.
     pub async fn idle_times(&self, deadline: Instant) -> BTreeMap<BrokerKey, u64> {
         if let Some(node) = self.driver.node.load_full()
             && let Some(leader) = self.driver.with(|tracker| tracker.reporter.leader)
@@ -247,7 +247,7 @@ impl Liveness {
         {
             return idle.into_iter().collect();
         }
-        self.driver.with(|tracker| tracker.idle_times())
+        self.driver.with(|tracker| tracker.observed_idle_times())
     }
 
     /// Asks the leader which brokers the mass eviction guard is holding. Returns `None` if it does not answer.

@@ -213,7 +213,8 @@ mod tests {
 
         fn hear(&mut self, at: u64, broker: usize) {
             let session = SessionId(broker as u64);
-            let change = self.sessions.heartbeat(ms(at), session, &key(broker), Strength::Strong, None);
+            let change =
+                self.sessions.heartbeat(Now::at(ms(at)), session, &key(broker), Strength::Strong, None);
             if let Some(change) = change.unwrap() {
                 self.reporter.push(change);
             }
@@ -355,7 +356,7 @@ mod tests {
         let statuses = vec![(key(1), TableStatus::NotRegistered)];
         node.accepted(LeaderAnswer { statuses, ..LeaderAnswer::default() });
         assert!(node.sessions.not_registered.contains(&key(1)));
-        node.sessions.heartbeat(ms(300), SessionId(1), &key(1), Strength::Weak, None).unwrap();
+        node.sessions.heartbeat(Now::at(ms(300)), SessionId(1), &key(1), Strength::Weak, None).unwrap();
         node.poll(400).unwrap();
         node.accepted(LeaderAnswer::default());
         assert!(!node.sessions.not_registered.contains(&key(1)));

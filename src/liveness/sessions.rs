@@ -92,6 +92,8 @@ struct BrokerSessions {
     incarnation: Option<Position>,
     /// In-service time of the last heartbeat here.
     last_heartbeat: Duration,
+    /// Its running time, which also advances without a leader.
+    heard_at: Duration,
     /// The broker's index in [`Sessions::unreported`], valid only if its key is still there. This lets a
     /// report be built without any broker lookups.
     unreported_index: usize,
@@ -113,7 +115,7 @@ impl Sessions {
     /// the change if a session opened or became strong.
     pub(super) fn heartbeat(
         &mut self,
-        at: Duration,
+        now: Now,
         session: SessionId,
         key: &BrokerKey,
         strength: Strength,
@@ -126,7 +128,8 @@ impl Sessions {
                 self.brokers.entry(key.clone()).or_default()
             }
         };
-        broker.last_heartbeat = at;
+        let at = now.in_service;
+        (broker.last_heartbeat, broker.heard_at) = (at, now.running);
         broker.incarnation = broker.incarnation.max(incarnation);
         if let Some(unreported) = &mut self.unreported {
             match unreported.get_mut(broker.unreported_index) {
@@ -260,6 +263,11 @@ impl Sessions {
         self.brokers.get(key).into_iter().flat_map(|broker| broker.over.keys().copied())
     }
 
+    /// Iterates over the connected brokers in arbitrary order, each with the running time since its last heartbeat.
+    pub(super) fn silences(&self, now: Now) -> impl Iterator<Item = (&BrokerKey, Duration)> {
+        self.brokers.iter().map(move |(key, broker)| (key, now.running.saturating_sub(broker.heard_at)))
+    }
+
     /// Iterates over all connected and departed brokers in arbitrary order, each with the in-service time of
     /// its last heartbeat.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&BrokerKey, Duration)> {
@@ -281,7 +289,7 @@ mod tests {
         broker: &BrokerKey,
     ) -> Result<Option<SessionChange>, SessionsFull> {
         let incarnation = Some(Position { index: 7, number: 0 });
-        sessions.heartbeat(AT, SessionId(session), broker, Strength::Strong, incarnation)
+        sessions.heartbeat(Now::at(AT), SessionId(session), broker, Strength::Strong, incarnation)
     }
 
     fn close(sessions: &mut Sessions, session: u64) -> Vec<SessionChange> {
@@ -337,7 +345,7 @@ mod tests {
             assert_eq!(close(&mut sessions, 1).len(), 1, "reported as a change");
         }
         assert_eq!(sessions.disconnects.values.len(), DEPARTED_SESSIONS_MAX);
-        sessions.heartbeat(AT, SessionId(2), &key(0), Strength::Weak, None).unwrap();
+        sessions.heartbeat(Now::at(AT), SessionId(2), &key(0), Strength::Weak, None).unwrap();
         assert_eq!(
             sessions.disconnects.values.len(),
             DEPARTED_SESSIONS_MAX,
@@ -365,7 +373,7 @@ mod tests {
         for session in 1..=4 {
             hear(&mut sessions, session, &key(1)).unwrap();
         }
-        sessions.heartbeat(AT, SessionId(5), &key(1), Strength::Weak, None).unwrap();
+        sessions.heartbeat(Now::at(AT), SessionId(5), &key(1), Strength::Weak, None).unwrap();
         assert_eq!(ends(close(&mut sessions, 1)), [(Some(Strength::Strong), End::ByPeer)]);
         let by_us = sessions.close(SessionId(2), ClosedBy::ThisNode.into(), AT);
         assert_eq!(ends(by_us), [(Some(Strength::Strong), End::ByNode)]);

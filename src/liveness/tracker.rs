@@ -171,7 +171,7 @@ impl Tracker {
         incarnation: Option<Position>,
     ) -> Result<(), SessionsFull> {
         let now = self.clock.now;
-        let change = self.sessions.heartbeat(now.in_service, session, broker, strength, incarnation);
+        let change = self.sessions.heartbeat(now, session, broker, strength, incarnation);
         self.counters.sessions_refused += u64::from(change.is_err());
         self.changed(change?);
         self.note_first_heartbeat(session);
@@ -349,7 +349,7 @@ impl Tracker {
             Message::SoleSessions => Reply::SoleSessions(self.sole_sessions()),
             Message::Unheard => self.unheard().map_or(Reply::Refused, Reply::Unheard),
             Message::Held => Reply::Held(self.held().cloned().collect()),
-            Message::IdleTimes => Reply::IdleTimes(self.idle_times().into_iter().collect()),
+            Message::IdleTimes => Reply::IdleTimes(self.observed_idle_times().into_iter().collect()),
         }
     }
 
@@ -481,8 +481,22 @@ impl Tracker {
         }
     }
 
+    /// Like [`Self::idle_times`], but only for the brokers that were really heard, as reports show them. In-service time
+    /// stands still without a majority, so any other node goes by its own connections and its running time.
+    pub(super) fn observed_idle_times(&self) -> BTreeMap<BrokerKey, u64> {
+        let now = self.clock.now;
+        let Some(leader) = self.leader.as_ref().filter(|_| self.clock.is_in_service()) else {
+            let silences = self.sessions.silences(now);
+            return silences.map(|(key, silence)| (key.clone(), silence.as_millis() as u64)).collect();
+        };
+        // A new leader has heard nobody until the nodes have reported.
+        let has_reports = leader.unheard().is_some();
+        let heard = leader.leases.iter().filter(|lease| !(has_reports && lease.is_unheard()));
+        heard.map(|lease| (lease.key.clone(), now.idle_ms(lease.idle_since()))).collect()
+    }
+
     pub(super) fn unheard(&self) -> Option<u64> {
-        self.leader.as_ref()?.unheard()
+        self.leader.as_ref().filter(|_| self.clock.is_in_service())?.unheard()
     }
 
     pub(super) fn other_nodes(&self) -> Vec<NodeStatus> {

@@ -20,16 +20,18 @@ pub(crate) use topics::{
 pub(crate) use unlisted::Unlisted;
 
 use crate::liveness::Liveness;
+use crate::util::address::{is_loopback, unusable};
 use crate::util::phrases::first_of;
+use crate::util::printable::distinct;
 
 use losses::{Loss, LostProcess};
 use raft::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use storage::RouteInfo;
-use storage::command::Name;
+use storage::command::{Name, Origin};
 use storage::directives::Directive;
 use storage::outcome::Event;
 use storage::route_info::{BrokerKey, Section};
@@ -55,6 +57,8 @@ pub(crate) struct Observations {
     pub(crate) kept_topics: BTreeMap<Name, Arc<[Name]>>,
     /// The number of brokers that no running node has heard.
     pub(crate) unheard: Option<u64>,
+    /// Whether a broker without an idle time has not been heard. Otherwise it is only newer than these observations.
+    pub(crate) has_gaps: bool,
 }
 
 impl Observations {
@@ -65,7 +69,8 @@ impl Observations {
             liveness.sole_sessions(deadline),
             liveness.unheard(deadline)
         );
-        Self { idle_ms, held: held.map(BTreeSet::from_iter), only_nodes, unheard, ..Self::default() }
+        let (held, has_gaps) = (held.map(BTreeSet::from_iter), unheard != Some(0));
+        Self { idle_ms, held, only_nodes, unheard, has_gaps, ..Self::default() }
     }
 
     /// Returns the marks that say that a process may be dead.
@@ -116,7 +121,7 @@ pub(crate) struct GroupHealth {
 impl GroupHealth {
     /// Formats the marks, the addresses of the lost processes, and a conflict.
     pub(crate) fn state(&self) -> String {
-        let addresses: Vec<&str> = self.lost.iter().map(|lost| &*lost.address).collect();
+        let addresses: Vec<_> = self.lost.iter().map(|lost| distinct(&lost.address)).collect();
         let marks = Mark::list_with_reason(&self.marks, self.drain_reason.as_deref());
         let state =
             if addresses.is_empty() { marks } else { format!("{marks} (last at {})", addresses.join(", ")) };
@@ -199,9 +204,19 @@ fn group(
             idle_ms: seen.idle_ms.get(&key).copied(),
             timeout_ms: live.timeout_ms,
             marks: [
-                present([(clashing.contains(address), Mark::AddressClash)]),
+                present([
+                    (unusable(address).is_some(), Mark::BadAddress),
+                    (clashing.contains(address), Mark::AddressClash),
+                ]),
                 seen.marks(table, &key),
-                present([(only_node.is_some(), Mark::OneNode)]),
+                present([
+                    (seen.has_gaps && !seen.idle_ms.contains_key(&key), Mark::Unheard),
+                    (only_node.is_some(), Mark::OneNode),
+                    (
+                        is_loopback(address) && live.origin.as_ref().is_some_and(is_remote),
+                        Mark::LoopbackAddress,
+                    ),
+                ]),
             ]
             .concat(),
             only_node,
@@ -244,6 +259,12 @@ fn group(
         lost,
         conflict,
     }
+}
+
+/// Returns whether a request came from another address than loopback.
+fn is_remote(origin: &Origin) -> bool {
+    let peer = origin.peer.rsplit('@').next().and_then(|peer| peer.parse::<SocketAddr>().ok());
+    peer.is_some_and(|peer| !peer.ip().to_canonical().is_loopback())
 }
 
 /// Only a controller knows which replicas are in sync. Without one, `is_left_alone` decides.

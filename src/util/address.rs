@@ -25,6 +25,20 @@ pub(crate) fn is_loopback(address: &str) -> bool {
     host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
+/// Returns why no client can connect to a broker's address, or `None` if it is plausible.
+pub(crate) fn unusable(address: &str) -> Option<&'static str> {
+    let Some(parts) = HostPort::parse(address) else { return Some("has no port") };
+    if parts.port_number().is_none_or(|port| port == 0) {
+        return Some("has a port that is not between 1 and 65535");
+    }
+    let bare = parts.bare_host();
+    if parts.ip().is_some_and(|ip| ip.is_unspecified()) {
+        return Some("is a wildcard address");
+    }
+    let is_name = |c: char| c.is_alphanumeric() || "-_.:%".contains(c);
+    (bare.is_empty() || !bare.chars().all(is_name)).then_some("has no host")
+}
+
 pub(crate) fn is_same(a: &str, b: &str) -> bool {
     a == b || a.contains(':') && b.contains(':') && canonical(a) == canonical(b)
 }
@@ -32,6 +46,36 @@ pub(crate) fn is_same(a: &str, b: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_connectable_addresses_are_plausible() {
+        for address in [
+            "10.0.0.1:10911",
+            "broker-a.example:1",
+            "[::1]:65535",
+            "::1:10911",
+            "[fe80::1%eth0]:1",
+            "größe_1:2",
+        ] {
+            assert_eq!(unusable(address), None, "{address}");
+        }
+        for address in [
+            "",
+            "a",
+            "a;b",
+            ":1",
+            "0.0.0.0:10911",
+            "[::]:1",
+            "a:0",
+            "a:99999",
+            "a:x",
+            "a b:1",
+            "a;b:1",
+            "a\n:1",
+        ] {
+            assert!(unusable(address).is_some(), "{address}");
+        }
+    }
 
     #[test]
     fn only_the_spelling_is_ignored() {

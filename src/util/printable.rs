@@ -30,6 +30,13 @@ pub(crate) fn printable_json(json: &str) -> Cow<'_, str> {
     })
 }
 
+/// Quotes a name whose white space would not be seen, so that it differs from the name without it.
+pub(crate) fn distinct(name: &str) -> Cow<'_, str> {
+    let is_odd_space = |c: char| c != ' ' && c.is_whitespace() && !c.is_control();
+    let is_hidden = name.starts_with(' ') || name.ends_with(' ') || name.contains(is_odd_space);
+    if is_hidden { format!("{name:?}").into() } else { name.into() }
+}
+
 fn escape(text: &str, keep: Keep, write: impl Fn(char, &mut String)) -> Cow<'_, str> {
     let kept = |c: char| keep == Keep::LineBreaks && matches!(c, '\n' | '\t');
     let needs_escape = |c: char| is_harmful(c) && !kept(c);

@@ -96,6 +96,8 @@ pub enum Feature {
     UnlistedMappings,
     /// The tables have the access settings, and decide what an edit of a member's settings changes.
     OnePolicy,
+    /// The history's record of a drain has its reason.
+    DrainReasons,
 }
 
 impl Feature {
@@ -108,7 +110,7 @@ impl Feature {
                 ClusterVersion::EIGHTH
             }
             Self::ClosedPorts | Self::UnlistedMappings => ClusterVersion::NINTH,
-            Self::OnePolicy => ClusterVersion::TENTH,
+            Self::OnePolicy | Self::DrainReasons => ClusterVersion::TENTH,
         }
     }
 }

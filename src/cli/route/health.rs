@@ -76,10 +76,11 @@ impl RouteHealth {
 
 /// Checks an order entry against a route.
 pub(in crate::cli) fn order_entry(value: &str, route: &Value) -> OrderEntry {
-    let counts = items(route, "queueDatas")
-        .filter_map(|queues| Some((broker_name(queues), queues["writeQueueNums"].as_i64()?)));
-    let counts: BTreeMap<&str, i64> = counts.collect();
-    OrderEntry::new(value, |broker| counts.get(broker).copied().unwrap_or(0))
+    let counts = items(route, "queueDatas").filter_map(|queues| {
+        Some((broker_name(queues), (queues["readQueueNums"].as_i64()?, queues["writeQueueNums"].as_i64()?)))
+    });
+    let counts: BTreeMap<_, _> = counts.collect();
+    OrderEntry::new(value, |broker| counts.get(broker).copied())
 }
 
 fn broker_name(item: &Value) -> &str {

@@ -6,6 +6,7 @@ use crate::cli::target::Target;
 use crate::cli::{Failure, http, output};
 use crate::namesrv::health::LostTopics;
 use crate::util::phrases::counted;
+use crate::util::printable::distinct;
 use serde_json::{Value, json};
 use std::io;
 
@@ -85,7 +86,7 @@ fn describe(fleet: &FleetView) -> Vec<String> {
     let mut groups: Vec<_> = fleet.groups.iter().collect();
     groups.sort_by_key(|group| group.marks.iter().min());
     let listed = groups.iter().take(LISTED_MAX);
-    lines.extend(listed.map(|group| format!("  {}: {}", group.broker, group.state())));
+    lines.extend(listed.map(|group| format!("  {}: {}", distinct(&group.broker), group.state())));
     if groups.len() > LISTED_MAX {
         lines.push(format!("  and {} more; see `raft-namesrv brokers`", groups.len() - LISTED_MAX));
     }

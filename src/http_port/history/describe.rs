@@ -7,7 +7,7 @@ use storage::command::{
     UnlistedMappings,
 };
 use storage::controller::GroupChange;
-use storage::directives::ALL_GROUPS;
+use storage::directives::{ALL_GROUPS, Directive};
 use storage::outcome::{ConflictKind, Event, PermissionCause, RegistrationSummary, RemovedBy};
 
 /// Returns the topic and the broker name that an event refers to.
@@ -89,6 +89,11 @@ pub(super) fn describe(event: &Event) -> Option<(&'static str, String)> {
             ),
         ),
         Event::Registration(summary) => describe_registration(summary),
+        Event::GroupChanged { broker, change }
+            if matches!(**change, GroupChange::Directed { directive: Directive::Drain, .. }) =>
+        {
+            ("brokerDrained", format!("{broker} {change}"))
+        }
         Event::GroupChanged { broker, change } => {
             let subject = if broker == ALL_GROUPS { "all groups" } else { broker };
             (group_change_kind(change), format!("{subject}: {change}"))

@@ -32,7 +32,17 @@ fn all_pages(fleet: &Fleet, query: &str) -> Vec<String> {
     loop {
         let page = topic_page(fleet, &format!("search=t-&{query}{cursor}"));
         assert_eq!(page["offset"], names.len());
+        if let Some(first) = page["items"].get(0) {
+            let cursor =
+                format!("after={}&afterValue={}", first["name"].as_str().unwrap(), first["readQueues"]);
+            let previous = topic_page(fleet, &format!("search=t-&{query}&backward=true&{cursor}"));
+            let offset = names.len().saturating_sub(PAGE_ITEMS);
+            assert_eq!(previous["offset"], offset);
+            assert_eq!(column(&previous, "name"), names[offset..]);
+        }
         let Some(last) = page["items"].as_array().unwrap().last() else {
+            let end = topic_page(fleet, &format!("search=t-&{query}&backward=true"));
+            assert_eq!(column(&end, "name"), names[names.len().saturating_sub(PAGE_ITEMS)..]);
             assert_eq!(page["total"], names.len());
             return names;
         };

@@ -4,6 +4,7 @@ use super::{PAGE_ITEMS, matcher, page};
 use crate::api::{Page, TopicColumn, TopicSummary, TopicsQuery};
 use crate::http_port::route::route_body;
 use crate::namesrv::health::{TopicClass, is_writable};
+use crate::namesrv::suspensions::routed_queues;
 use crate::util::order::{directed, first, natural};
 use std::cmp::Ordering;
 use storage::RouteInfo;
@@ -49,18 +50,24 @@ impl TopicsQuery {
 pub(super) fn list(table: &RouteInfo, query: &TopicsQuery) -> Page<TopicSummary> {
     let matches = matcher(&query.search);
     let cursor = query.after.as_deref().map(|name| (query.after_value, name));
-    let (mut total, mut offset) = (0, 0);
+    let compare = |a, b| directed(query.compare(a, b), query.backward);
+    let (mut total, mut skipped) = (0, 0);
     let remaining = table
         .topic_rows()
         .filter(|topic| matches(&[topic.name]) && query.selects(table, *topic))
         .map(|topic| ((query.sort.map_or(0, |column| column.value(table, topic)), &**topic.name), topic))
         .filter(|(key, _)| {
-            let is_skipped = cursor.is_some_and(|cursor| query.compare(*key, cursor).is_le());
+            let is_skipped = cursor.is_some_and(|cursor| compare(*key, cursor).is_le());
             total += 1;
-            offset += usize::from(is_skipped);
+            skipped += usize::from(is_skipped);
             !is_skipped
         });
-    let topics = first(remaining, PAGE_ITEMS, |a, b| query.compare(a.0, b.0));
+    let mut topics = first(remaining, PAGE_ITEMS, |a, b| compare(a.0, b.0));
+    let mut offset = skipped;
+    if query.backward {
+        topics.reverse();
+        offset = total - skipped - topics.len();
+    }
     page(table, total, offset, topics.into_iter().map(|(_, topic)| item(table, topic)))
 }
 
@@ -70,6 +77,10 @@ fn item(table: &RouteInfo, topic: TopicRow<'_>) -> TopicSummary {
         broker_names: topic.ids.len(),
         read_queues: TopicColumn::ReadQueues.value(table, topic),
         write_queues: TopicColumn::WriteQueues.value(table, topic),
+        open_write_queues: routed_queues(table, topic.name)
+            .filter(|(_, _, is_open)| *is_open)
+            .map(|(_, queues, _)| i64::from(queues.write))
+            .sum(),
         route_digest: format!("{:016x}", XxHash3_64::oneshot(&route_body(table, topic.name))),
         writable: is_writable(table, topic),
         class: TopicClass::of(table, topic.name),

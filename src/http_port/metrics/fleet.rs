@@ -10,8 +10,9 @@ pub(super) fn write(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::R
     let table = &running.node.table();
     // A scrape must not wait for the leader, so the marks that only it knows are left out.
     let groups = fleet::groups(running, table, &running.service.with_own_findings(Observations::default()));
-    let marks =
-        Mark::ALL.into_iter().filter(|mark| !matches!(mark, Mark::Held | Mark::Overdue | Mark::OneNode));
+    let marks = Mark::ALL
+        .into_iter()
+        .filter(|mark| !matches!(mark, Mark::Held | Mark::Overdue | Mark::Unheard | Mark::OneNode));
     let count = |mark: Mark| {
         let label = serde_json::json!(mark).as_str().unwrap_or_default().replace('-', "_");
         (label, groups.iter().filter(|group| group.marks.contains(&mark)).count() as u64)

@@ -9,6 +9,7 @@ pub(crate) use conflicts::describe_conflict;
 
 use super::health::LostTopicsMemory;
 use raft::WarnLimits;
+use raft::util::{Cost, Priority, offload};
 use raft::{AppliedEntry, Node};
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,10 +30,13 @@ pub(crate) async fn log_events(node: Node, counters: Arc<ConflictCounters>, lost
             Ok(entry) => {
                 let table = node.table();
                 log.add(&entry, &table, leadership.borrow().leading);
-                lost.observe(&entry, &before, &table, runtime.unix_ms());
-                if table.revision() <= Some(entry.id) {
-                    before = table;
-                }
+                let next = if table.revision() <= Some(entry.id) { &table } else { &before }.clone();
+                let former = std::mem::replace(&mut before, next);
+                let (cost, lost, unix_ms) =
+                    (Cost::rows(entry.events.len()), Arc::clone(&lost), runtime.unix_ms());
+                // This may also free the former tables.
+                let observe = move || lost.observe(&entry, &former, &table, unix_ms);
+                drop(offload(cost, Priority::Normal, observe).await);
             }
             Err(RecvError::Lagged(missed)) => {
                 log.missed += missed;

@@ -7,7 +7,7 @@ use crate::util::phrases::counted;
 use parking_lot::Mutex;
 use raft::AppliedEntry;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use storage::command::Name;
 use storage::outcome::Event;
@@ -18,20 +18,28 @@ pub(crate) struct LostTopicsMemory(Mutex<Arc<Memory>>);
 
 #[derive(Debug, Default)]
 struct Memory {
-    /// What left the routes with each lost broker name.
-    departures: BTreeMap<Name, Departure>,
+    outages: Vec<Arc<Outage>>,
+    /// For each lost broker name, the index of the entry with which it last left.
+    left_at: BTreeMap<Name, u64>,
     /// The last result of [`LostTopicsMemory::current`].
     last: Mutex<Arc<Routeless>>,
 }
 
-#[derive(Debug, Clone)]
-struct Departure {
-    topics: Arc<[Name]>,
+/// What left the routes with one log entry.
+#[derive(Debug, Default)]
+struct Outage {
+    index: u64,
+    brokers: Vec<Name>,
+    /// Each topic once, with its hosts.
+    topics: Vec<(Name, Hosts)>,
     is_truncated: bool,
 }
 
+/// Positions in [`Outage::brokers`]. Topics with equal routes share them.
+type Hosts = Arc<[u32]>;
+
 impl LostTopicsMemory {
-    /// `before` are tables from shortly before the entry, and `now` the current ones.
+    /// `before` are tables from shortly before the entry, and `now` the current ones. Scans the entry's events.
     pub(crate) fn observe(&self, entry: &AppliedEntry, before: &RouteInfo, now: &RouteInfo, unix_ms: u64) {
         if entry.replaced {
             return self.forget();
@@ -40,18 +48,22 @@ impl LostTopicsMemory {
             return;
         }
         let lost = lost_names(now, unix_ms);
-        let mut memory = self.0.lock().departures.clone();
-        memory.retain(|broker, _| lost.contains(broker));
-        for (broker, mut topics) in departures(entry, before, now) {
-            if lost.contains(broker) {
-                memory.remove(broker);
-                let room = LOST_TOPICS_MAX - memory.values().map(|known| known.topics.len()).sum::<usize>();
-                let is_truncated = topics.len() > room;
-                topics.truncate(room);
-                memory.insert(broker.clone(), Departure { topics: topics.into(), is_truncated });
-            }
+        let known = Arc::clone(&self.0.lock());
+        let mut outage = Outage::of(entry, before, now);
+        let mut left_at = known.left_at.clone();
+        left_at.extend(outage.brokers.iter().map(|broker| (broker.clone(), outage.index)));
+        left_at.retain(|broker, _| lost.contains(broker));
+        let lasting: BTreeSet<u64> = left_at.values().copied().collect();
+        let mut outages = known.outages.clone();
+        outages.retain(|outage| lasting.contains(&outage.index));
+        if lasting.contains(&outage.index) {
+            let room = LOST_TOPICS_MAX - outages.iter().map(|outage| outage.topics.len()).sum::<usize>();
+            outage.is_truncated = outage.topics.len() > room;
+            outage.topics.truncate(room);
+            outage.topics.shrink_to_fit();
+            outages.push(Arc::new(outage));
         }
-        *self.0.lock() = Arc::new(Memory { departures: memory, ..Memory::default() });
+        *self.0.lock() = Arc::new(Memory { outages, left_at, ..Memory::default() });
     }
 
     /// For when entries were missed, in which a name may have returned and left again.
@@ -64,22 +76,9 @@ impl LostTopicsMemory {
         let memory = Arc::clone(&self.0.lock());
         let basis = (table.revision(), lost_names(table, unix_ms).into_iter().cloned().collect());
         let mut last = memory.last.lock();
-        if last.basis == basis {
-            return Arc::clone(&last);
+        if last.basis != basis {
+            *last = Arc::new(Routeless::new(&memory, table, basis));
         }
-        let mut found = Routeless { basis, ..Routeless::default() };
-        for broker in &found.basis.1 {
-            let departure = memory.departures.get(broker);
-            if departure.is_none_or(|departure| departure.is_truncated) {
-                found.incomplete.push(broker.clone());
-            }
-            let topics = departure.iter().flat_map(|departure| departure.topics.iter());
-            let topics = topics.filter(|topic| table.topic_row(topic).is_none());
-            found.topics.extend(topics.map(|topic| (topic.clone(), broker.clone())));
-        }
-        found.topics.sort();
-        found.all = found.of(None, SAMPLE_TOPICS);
-        *last = Arc::new(found);
         Arc::clone(&last)
     }
 }
@@ -88,35 +87,39 @@ fn lost_names(table: &RouteInfo, unix_ms: u64) -> BTreeSet<&Name> {
     losses::by_name(table, unix_ms).into_keys().filter(|broker| table.group(broker).is_none()).collect()
 }
 
-/// Returns the names that an entry removes, each with the users' topics that have no route afterwards.
-fn departures<'a>(
-    entry: &'a AppliedEntry,
-    before: &RouteInfo,
-    now: &RouteInfo,
-) -> BTreeMap<&'a Name, Vec<Name>> {
-    let mut departures = BTreeMap::<_, Vec<_>>::new();
-    for event in &entry.events {
-        match event {
-            Event::NameGone { broker, .. } => drop(departures.entry(broker).or_default()),
-            Event::TopicGone { topic, broker: None } => {
-                let is_deleted = now.last_deletion(topic).is_some_and(|at| at.index == entry.id.index);
-                if is_deleted || TopicClass::of(before, topic) != TopicClass::User {
-                    continue;
+impl Outage {
+    /// Collects the names that an entry removes, and the users' topics that have no route afterwards.
+    fn of(entry: &AppliedEntry, before: &RouteInfo, now: &RouteInfo) -> Self {
+        let mut outage = Self { index: entry.id.index, ..Self::default() };
+        let mut positions = HashMap::<&Name, u32>::new();
+        let mut by_route = HashMap::<_, Hosts>::new();
+        for event in &entry.events {
+            match event {
+                Event::NameGone { broker, .. } if !positions.contains_key(broker) => {
+                    positions.insert(broker, positions.len() as u32);
+                    outage.brokers.push(broker.clone());
+                    by_route = HashMap::new();
                 }
-                // The event does not say which of several names had the topic. One that is newer than `before` counts for all.
-                let hosts =
-                    before.topic_row(topic).into_iter().flat_map(|row| row.queues()).map(|(host, _)| host);
-                let hosts: Vec<&Name> = hosts.filter(|host| departures.contains_key(host)).collect();
-                for (_, topics) in
-                    departures.iter_mut().filter(|(name, _)| hosts.is_empty() || hosts.contains(name))
-                {
-                    topics.push(topic.clone());
+                Event::TopicGone { topic, broker: None } if !positions.is_empty() => {
+                    let is_deleted = now.last_deletion(topic).is_some_and(|at| at.index == entry.id.index);
+                    if is_deleted || TopicClass::of(before, topic) != TopicClass::User {
+                        continue;
+                    }
+                    let row = before.topic_row(topic);
+                    let hosts = by_route.entry(row.map(|row| row.ids)).or_insert_with(|| {
+                        let queues = row.into_iter().flat_map(|row| row.queues());
+                        let hosts: Hosts =
+                            queues.filter_map(|(host, _)| positions.get(host).copied()).collect();
+                        // The event does not say which name had the topic. One that is newer than `before` counts for all.
+                        if hosts.is_empty() { (0..positions.len() as u32).collect() } else { hosts }
+                    });
+                    outage.topics.push((topic.clone(), Arc::clone(hosts)));
                 }
+                _ => {}
             }
-            _ => {}
         }
+        outage
     }
-    departures
 }
 
 /// The topics without a route at one moment.
@@ -126,29 +129,97 @@ pub(crate) struct Routeless {
     basis: (Option<LogId>, Vec<Name>),
     /// The summary of all.
     pub(crate) all: LostTopics,
-    /// Each topic with the name that it left with, sorted. A topic can have left with several.
-    pub(crate) topics: Vec<(Name, Name)>,
+    /// The names of all outages, one after another. `None` for a name that has returned since.
+    brokers: Vec<Option<Name>>,
+    /// Sorted by topic. A topic that returned and left again can have several.
+    departures: Vec<Departure>,
     /// The lost names of whose topics this node knows only some, or none.
     incomplete: Vec<Name>,
 }
 
+/// A topic in one outage.
+#[derive(Debug)]
+struct Departure {
+    topic: Name,
+    /// Where the outage's names begin in [`Routeless::brokers`].
+    first: usize,
+    hosts: Hosts,
+}
+
+impl Departure {
+    fn positions(&self) -> impl Iterator<Item = usize> {
+        self.hosts.iter().map(|host| self.first + *host as usize)
+    }
+}
+
 impl Routeless {
+    fn new(memory: &Memory, table: &RouteInfo, basis: (Option<LogId>, Vec<Name>)) -> Self {
+        let mut found = Self::default();
+        let mut incomplete: BTreeSet<&Name> = basis.1.iter().collect();
+        for outage in &memory.outages {
+            let first = found.brokers.len();
+            for broker in &outage.brokers {
+                let lasts = memory.left_at.get(broker) == Some(&outage.index)
+                    && basis.1.binary_search(broker).is_ok();
+                found.brokers.push(lasts.then(|| broker.clone()));
+                if lasts && !outage.is_truncated {
+                    incomplete.remove(broker);
+                }
+            }
+            let topics = outage.topics.iter().filter(|(topic, _)| table.topic_row(topic).is_none());
+            found.departures.extend(topics.map(|(topic, hosts)| Departure {
+                topic: topic.clone(),
+                first,
+                hosts: Arc::clone(hosts),
+            }));
+        }
+        found.departures.sort_by(|a, b| a.topic.cmp(&b.topic));
+        found.incomplete = incomplete.into_iter().cloned().collect();
+        found.all = found.of(None, SAMPLE_TOPICS);
+        Self { basis, ..found }
+    }
+
+    /// Returns the sorted topics that left with one broker name, or with any. `matches` must accept the topic or that name.
+    pub(crate) fn topics(
+        &self,
+        broker: Option<&str>,
+        matches: impl Fn(&str) -> bool,
+    ) -> impl Iterator<Item = &Name> {
+        let selected = self.brokers.iter().map(|name| name.as_ref().filter(|name| is_selected(name, broker)));
+        let matching: Vec<Option<bool>> = selected.map(|name| name.map(|name| matches(name))).collect();
+        self.departures.chunk_by(|a, b| a.topic == b.topic).filter_map(move |departures| {
+            let topic = &departures.first()?.topic;
+            let mut hosts =
+                departures.iter().flat_map(Departure::positions).filter_map(|at| *matching.get(at)?);
+            (hosts.next()? || matches(topic) || hosts.any(|is_match| is_match)).then_some(topic)
+        })
+    }
+
+    /// Returns whether more topics may have left with one broker name, or with any.
+    pub(crate) fn is_incomplete(&self, broker: Option<&str>) -> bool {
+        self.incomplete.iter().any(|name| is_selected(name, broker))
+    }
+
     /// Summarizes the topics of one broker name, or of all.
     pub(crate) fn of(&self, broker: Option<&str>, names_max: usize) -> LostTopics {
-        let is_wanted = |name: &Name| broker.is_none_or(|wanted| **name == *wanted);
-        let by_topic = self.topics.chunk_by(|a, b| a.0 == b.0);
-        let topics = by_topic.filter_map(|pairs| pairs.iter().find(|(_, name)| is_wanted(name)));
         LostTopics {
-            topics: TopicSample::up_to(names_max, topics.map(|(topic, _)| topic)),
-            incomplete: self.incomplete.iter().any(is_wanted),
+            topics: TopicSample::up_to(names_max, self.topics(broker, |_| true)),
+            incomplete: self.is_incomplete(broker),
         }
     }
 
-    /// Returns the broker names that a topic left with.
+    /// Returns the sorted broker names that a topic left with.
     pub(crate) fn hosts_of(&self, topic: &str) -> Vec<&Name> {
-        let from = self.topics.iter().skip(self.topics.partition_point(|(name, _)| **name < *topic));
-        from.take_while(|(name, _)| **name == *topic).map(|(_, broker)| broker).collect()
+        let from = self.departures.iter().skip(self.departures.partition_point(|left| *left.topic < *topic));
+        let positions = from.take_while(|left| *left.topic == *topic).flat_map(Departure::positions);
+        let mut hosts: Vec<&Name> = positions.filter_map(|at| self.brokers.get(at)?.as_ref()).collect();
+        hosts.sort_unstable();
+        hosts
     }
+}
+
+fn is_selected(name: &str, wanted: Option<&str>) -> bool {
+    wanted.is_none_or(|wanted| name == wanted)
 }
 
 /// The topics of class `user` that lost their last route with a broker name that is marked `lost`.
@@ -166,6 +237,8 @@ impl LostTopics {
 
     /// Returns a sentence about their number, if there are any.
     pub(crate) fn summary(&self) -> Option<String> {
-        (self.topics.count > 0).then(|| format!("{} without a route", counted(self.topics.count, "topic")))
+        let bound = if self.incomplete { "at least " } else { "" };
+        (self.topics.count > 0)
+            .then(|| format!("{bound}{} without a route", counted(self.topics.count, "topic")))
     }
 }

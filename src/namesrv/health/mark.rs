@@ -10,10 +10,12 @@ pub(crate) enum Mark {
     Conflict,
     Lost,
     NoMaster,
+    BadAddress,
     AddressClash,
     Held,
     Frozen,
     Overdue,
+    Unheard,
     SingleCopy,
     UncopiedTopics,
     WriteWiped,
@@ -22,6 +24,7 @@ pub(crate) enum Mark {
     Drained,
     Excluded,
     OneNode,
+    LoopbackAddress,
     /// A mark of a newer release.
     #[serde(other)]
     #[cfg_attr(test, schemars(skip))]
@@ -54,14 +57,16 @@ pub(crate) struct MarkInfo {
 }
 
 impl Mark {
-    pub(crate) const ALL: [Self; 15] = [
+    pub(crate) const ALL: [Self; 18] = [
         Self::Conflict,
         Self::Lost,
         Self::NoMaster,
+        Self::BadAddress,
         Self::AddressClash,
         Self::Held,
         Self::Frozen,
         Self::Overdue,
+        Self::Unheard,
         Self::SingleCopy,
         Self::UncopiedTopics,
         Self::WriteWiped,
@@ -70,12 +75,13 @@ impl Mark {
         Self::Drained,
         Self::Excluded,
         Self::OneNode,
+        Self::LoopbackAddress,
     ];
 
-    /// Returns whether a healthy fleet can have this mark. An exclusion is often meant to last, and a load balancer
-    /// connects a broker to one node.
+    /// Returns whether a healthy fleet can have this mark. An exclusion is often meant to last, a load balancer
+    /// connects a broker to one node, and loopback is right for a container's published ports.
     pub(crate) fn is_healthy(self) -> bool {
-        matches!(self, Self::Excluded | Self::OneNode)
+        matches!(self, Self::Excluded | Self::OneNode | Self::LoopbackAddress)
     }
 
     pub(crate) fn text(self) -> &'static str {
@@ -95,6 +101,9 @@ impl Mark {
             Self::Drained => "drained",
             Self::Excluded => "replica excluded",
             Self::OneNode => "connected to one node",
+            Self::BadAddress => "unusable address",
+            Self::Unheard => "state unknown",
+            Self::LoopbackAddress => "loopback address",
             Self::Unknown => "unknown mark",
         }
     }
@@ -114,6 +123,9 @@ impl Mark {
             Self::Drained => (Level::Info, self.text()),
             Self::Excluded => (Level::Info, "with an excluded replica"),
             Self::OneNode => (Level::Info, self.text()),
+            Self::BadAddress => (Level::Bad, "with an unusable address"),
+            Self::Unheard => (Level::Warn, "in an unknown state"),
+            Self::LoopbackAddress => (Level::Info, "with a loopback address"),
             Self::Unknown => (Level::Warn, "marked"),
         };
         let [text, phrase, meaning] = [self.text(), phrase, self.meaning()].map(str::to_owned);
@@ -148,6 +160,15 @@ impl Mark {
             Self::Excluded => "An operator keeps a replica from becoming the master.",
             Self::OneNode => {
                 "A process leaves the routes if its only node stops, unless a load balancer moves it. Check its namesrvAddr."
+            }
+            Self::BadAddress => {
+                "No client can connect to the address that a process registered. Check its brokerIP1."
+            }
+            Self::Unheard => {
+                "No running node has heard a process. Without a leader, this node knows only its own connections."
+            }
+            Self::LoopbackAddress => {
+                "A process registered a loopback address, so only clients on its host can connect. For others, set its brokerIP1."
             }
             Self::Unknown => "A newer release reports this mark.",
         }

@@ -18,16 +18,18 @@ pub(crate) struct OrderEntry {
 }
 
 impl OrderEntry {
-    /// `write_queues` returns the number that the route has on a broker name.
-    pub(crate) fn new(value: &str, write_queues: impl Fn(&str) -> i64) -> Self {
-        Self { value: value.to_owned(), problem: problem(value, write_queues) }
+    /// `queues` returns the numbers of read and write queues that the route has on a broker name.
+    pub(crate) fn new(value: &str, queues: impl Fn(&str) -> Option<(i64, i64)>) -> Self {
+        // A broker accepts a send to any queue below the larger of the two.
+        let accepted = |broker: &str| queues(broker).map_or(0, |(read, write)| read.max(write));
+        Self { value: value.to_owned(), problem: problem(value, accepted) }
     }
 
     /// Returns the entry that the topic's route has.
     pub(crate) fn served(table: &RouteInfo, topic: &str) -> Option<Self> {
         let row = table.topic_row(topic).filter(|_| table.settings().order_message_enable)?;
-        let write_queues = |broker: &str| row.queue(broker).map_or(0, |queues| queues.write.into());
-        Some(Self::new(table.kv(ORDER_TOPIC_NAMESPACE, topic)?, write_queues))
+        let queues = |broker: &str| row.queue(broker).map(|queues| (queues.read.into(), queues.write.into()));
+        Some(Self::new(table.kv(ORDER_TOPIC_NAMESPACE, topic)?, queues))
     }
 
     pub(crate) fn lines(&self) -> Vec<String> {
@@ -36,7 +38,7 @@ impl OrderEntry {
     }
 }
 
-fn problem(value: &str, write_queues: impl Fn(&str) -> i64) -> Option<String> {
+fn problem(value: &str, accepted: impl Fn(&str) -> i64) -> Option<String> {
     // Producers ignore an empty entry.
     if value.is_empty() {
         return None;
@@ -51,7 +53,7 @@ fn problem(value: &str, write_queues: impl Fn(&str) -> i64) -> Option<String> {
         return Some("the order entry has no queue, so every send fails".to_owned());
     }
     let lacking = parts.into_iter().filter_map(|(broker, count)| {
-        let (count, routed) = (usize::try_from(count).ok()?, write_queues(broker));
+        let (count, routed) = (usize::try_from(count).ok()?, accepted(broker));
         (i64::try_from(count).ok()? > routed)
             .then(|| format!("{} on {broker:?}, which has {routed}", counted(count, "queue")))
     });
@@ -72,6 +74,14 @@ fn parse(value: &str) -> Option<Vec<(&str, i32)>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn entry_may_have_the_larger_number_of_queues() {
+        for queues in [(8, 4), (4, 8)] {
+            let is_broken = |value| OrderEntry::new(value, |_| Some(queues)).problem.is_some();
+            assert_eq!([is_broken("a:8"), is_broken("a:9")], [false, true]);
+        }
+    }
 
     #[test]
     fn entry_is_read_as_java_reads_it() {

@@ -54,6 +54,35 @@ fn topics_that_lose_their_route_are_counted_and_listed() {
 }
 
 #[test]
+fn lost_topic_counts_once_however_many_brokers_had_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path(), &["-DmassEvictionGuard=false"]);
+    healthy(&node);
+    let mut doomed = Client::connect(node.address).unwrap();
+    for number in 0..120 {
+        let topics = numbered(if number < 110 { "many" } else { "few" }, 1000);
+        let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
+        doomed.call_ok(&registration(
+            &format!("b{number:03}"),
+            "0",
+            &format!("127.0.0.2:{}", number + 1),
+            &topics,
+        ));
+    }
+    drop(doomed);
+    until_prints(0, &format!("status -n {}", node.at()), "\n2000 topics without a route");
+    let listed = |query: &str| {
+        let response = crate::process::get(&node.http(), &format!("/api/v1/topics/lost?{query}"));
+        let page: Value = serde_json::from_str(&response[response.find('{').unwrap()..]).unwrap();
+        (page["total"].as_u64().unwrap(), page["incomplete"].as_bool().unwrap())
+    };
+    assert_eq!(
+        [listed(""), listed("search=many-000"), listed("search=b1")],
+        [2000, 10, 2000].map(|n| (n, false))
+    );
+}
+
+#[test]
 fn order_entry_is_shown_and_checked() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(&dir.path().join("data"), &["-DorderMessageEnable=true"]);

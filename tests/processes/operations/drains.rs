@@ -122,3 +122,22 @@ fn marks_show_the_reason_until_the_drain_ends() {
     succeed(&node, "brokers drain a");
     assert!(!shown("brokers").contains("<b>"));
 }
+
+#[test]
+fn history_keeps_the_reason_after_the_drain() {
+    for (flags, lasting) in [(&[][..], "a drained (new-disk)"), (&["-DclusterVersionMax=9"], "a drained")] {
+        let dir = tempfile::tempdir().unwrap();
+        let node = single_node(dir.path(), flags);
+        let _broker = Broker::master(&node, "a", "127.0.0.1:1", &["orders"]);
+        let drains = |subject| {
+            let drains =
+                super::records(&node, subject).into_iter().filter(|record| record["kind"] == "brokerDrained");
+            drains.map(|record| record["what"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
+        };
+        succeed(&node, "brokers drain a --reason new-disk");
+        assert_eq!(drains("a"), ["a drained (new-disk)"]);
+        succeed(&node, "brokers undrain a");
+        succeed(&node, "brokers drain a");
+        assert_eq!([drains("a"), drains("orders")], [[lasting, "a drained"]; 2]);
+    }
+}

@@ -88,6 +88,64 @@ fn missing_master_wiped_permission_and_drain_are_marked_until_they_end() {
     assert_all_is_well(&node);
 }
 
+#[test]
+fn unusable_address_is_marked_and_hidden_spaces_are_shown() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single_node(dir.path(), &[]);
+    for address in ["0.0.0.0:1", "10.0.0.1 :1", "10.0.0.1:1 "] {
+        let mut broker = Broker::master(&node, "broker-a", address, &["orders"]);
+        assert_marked(&node, "broker-a", "orders", "bad-address", "unusable address");
+        assert_eq!(succeed(&node, "brokers").stdout.contains('"'), address.ends_with(' '));
+        broker.unregister();
+    }
+    let _twins = [("b", "10.0.0.2:1"), ("b ", "10.0.0.3:1"), ("b\u{a0}", "10.0.0.4:1")]
+        .map(|(name, address)| Broker::master(&node, name, address, &["orders"]));
+    for listed in ["brokers", "route orders"].map(|command| succeed(&node, command)) {
+        assert!(!listed.line("10.0.0.2:1").contains('"'), "{listed:?}");
+        assert!(listed.line("10.0.0.3:1").contains(r#""b ""#), "{listed:?}");
+        assert!(listed.line("10.0.0.4:1").contains(r#""b\u{a0}""#), "{listed:?}");
+    }
+}
+
+#[test]
+fn loopback_address_from_another_host_is_marked_but_healthy() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single_node(dir.path(), &["-DtrustedProxies=127.0.0.1"]);
+    let _local = Broker::master(&node, "local", "127.0.0.1:1", &["orders"]);
+    let mut remote = Client::connect(node.address).unwrap();
+    remote.send_bytes(b"PROXY TCP4 10.0.0.9 10.0.0.1 40000 9876\r\n").unwrap();
+    remote.call_ok(&registration("remote", "0", "localhost:2", &["orders", "other"]));
+    let status = succeed(&node, "status --check-brokers --wait 60s");
+    assert!(status.line("remote").contains("loopback address"), "{status:?}");
+    status.line("1 of 2 broker names marked");
+}
+
+#[test]
+fn node_without_a_majority_reports_only_what_it_has_seen() {
+    for keeps_leader in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut nodes = three_nodes(dir.path(), &[]);
+        let last = nodes.remove((crate::process::leader(&nodes) + usize::from(!keeps_leader)) % 3);
+        let register = |name: &str, address: &str, timeout_ms: &str| {
+            let mut broker = Client::connect(last.address).unwrap();
+            broker.call_ok(
+                &registration(name, "0", address, &["orders", "other"])
+                    .with("heartbeatTimeoutMillis", timeout_ms),
+            );
+            broker
+        };
+        let (_running, dying) =
+            (register("running", "10.0.0.1:1", "600000"), register("dying", "10.0.0.2:1", "600000"));
+        let _silent = register("silent", "10.0.0.3:1", "15000");
+        drop(nodes);
+        drop(dying);
+        let listed =
+            eventually(&last, "brokers", |listed| listed.line("silent").ends_with("heartbeat overdue"));
+        assert!(listed.line("running").ends_with(" ok"), "{listed:?}");
+        assert!(listed.line("dying").ends_with("state unknown"), "{listed:?}");
+    }
+}
+
 /// The guard keeps the brokers registered, so they stay overdue for as long as the test needs.
 #[test]
 fn held_brokers_are_marked_and_become_overdue() {

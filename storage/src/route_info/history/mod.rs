@@ -12,6 +12,7 @@ use super::{AuditRecord, RouteInfo, Section};
 use crate::Position;
 use crate::cluster_version::Feature;
 use crate::command::{Change, Command, Registration};
+use crate::controller::GroupChange;
 use crate::outcome::{Event, RegistrationSummary};
 
 /// A broker's registration or removal that changes more topics than this gets no record per topic.
@@ -99,10 +100,27 @@ impl RouteInfo {
         let is_omitted = |event: &Event| {
             matches!(event, Event::BrokerRegistered { .. }) || (is_bulk && is_topic_event(event))
         };
-        for event in summary.into_iter().chain(events.iter().filter(|event| !is_omitted(event)).cloned()) {
+        let has_reasons = self.cluster_version.has(Feature::DrainReasons);
+        let recorded = events.iter().filter(|event| !is_omitted(event)).map(|event| {
+            has_reasons
+                .then(|| with_reason(event, &command.change))
+                .flatten()
+                .unwrap_or_else(|| event.clone())
+        });
+        for event in summary.into_iter().chain(recorded) {
             self.history.push(AuditRecord { at, origin: command.origin.clone(), event });
         }
     }
+}
+
+/// Returns the record for the start of a drain that has a reason.
+fn with_reason(event: &Event, change: &Change) -> Option<Event> {
+    let (Event::DrainChanged { broker, drained: true }, Change::SetDirective(set)) = (event, change) else {
+        return None;
+    };
+    let reason = set.reason.clone().filter(|reason| !reason.is_empty())?;
+    let change = Box::new(GroupChange::Directed { directive: set.directive, reason: Some(reason) });
+    Some(Event::GroupChanged { broker: broker.clone(), change })
 }
 
 fn summarize(sent: &Registration, joined: bool, events: &[Event]) -> RegistrationSummary {

@@ -11,6 +11,7 @@
 #   registrations  the same brokers register repeatedly: unchanged, and with one topic changed
 #   large          8 brokers x 60,000 topics and 300 x 10,000: registration, lookups, memory, mass removal
 #   events         with large tables: a topic list, a restart, snapshots
+#   waits          the slowest lookup while a server on one core does other work; needs openssl and taskset
 #   commits        durable writes at three nodes, and one sync of the same disk (benches/commits.rs)
 #   views          lookups under an address view and in zone mode, next to plain ones
 #   reports        the reports and bulk commands, at two sizes, on a healthy and on a degraded fleet
@@ -39,7 +40,7 @@ while [ $# -gt 0 ]; do
     --out) out=${2:?}; shift ;;
     --release) release=${2:?}; shift ;;
     --before) before=${2:?}; shift ;;
-    fleet | tenfold | clients | controller | lookups | registrations | large | events | commits | views | reports | outage | idle) parts+=("$1") ;;
+    fleet | tenfold | clients | controller | lookups | registrations | large | events | waits | commits | views | reports | outage | idle) parts+=("$1") ;;
     *) die "unknown argument $1; see --help" ;;
   esac
   shift
@@ -55,7 +56,7 @@ fi
 # Java is warm once it has stopped improving for this long.
 warmup_seconds=12
 java_heap_gib=4
-[ ${#parts[@]} -gt 0 ] || parts=(fleet tenfold clients controller lookups registrations large events commits views reports outage idle)
+[ ${#parts[@]} -gt 0 ] || parts=(fleet tenfold clients controller lookups registrations large events waits commits views reports outage idle)
 ours=(one three)
 if [ -n "$before" ]; then
   [ -x "$before" ] || die "--before $before is no executable file"
@@ -85,6 +86,9 @@ for part in "${parts[@]}"; do
   esac
 done
 
+# What a part adds to the command of a single server, ours or Java's.
+launcher=() properties=()
+
 # With the heap and collector of RocketMQ's runserver.sh.
 start_java() {
   local address port options=("-Xms${java_heap_gib}g" "-Xmx${java_heap_gib}g" -XX:MetaspaceSize=128m -XX:MaxMetaspaceSize=320m
@@ -94,14 +98,16 @@ start_java() {
     # The simulated brokers send no heartbeats, and a warm-up can outlast Java's patience with idle connections.
     printf '%s\n' "listenPort=$port" "rocketmqHome=$work/data" "kvConfigPath=$work/data/$port.json" \
       serverChannelMaxIdleTimeSeconds=3600 >"$work/$port.conf"
-    spawn "java$port" java "${options[@]}" "-Duser.home=$work/data" \
+    spawn "java$port" "${launcher[@]}" java "${options[@]}" "${properties[@]}" "-Duser.home=$work/data" \
       "-Drmq.logback.configurationFile=$repository/tests/interop/logback.xml" \
       -cp "$(cat "$work/classpath")" org.apache.rocketmq.namesrv.NamesrvStartup -c "$work/$port.conf"
   done
 }
 start_three_java() { start_java; }
 
-start_one() { spawn one "${1:-$BIN}" serve --listen "$addresses" --data "$work/data/one" -DhttpTrustLoopback=true; }
+start_one() {
+  spawn one "${launcher[@]}" "${1:-$BIN}" serve --listen "$addresses" --data "$work/data/one" -DhttpTrustLoopback=true "${properties[@]}"
+}
 
 start_three() {
   local node members=1=127.0.0.1:$((base_port + 100)),2=127.0.0.1:$((base_port + 101)),3=127.0.0.1:$((base_port + 102))
@@ -265,6 +271,14 @@ events() {
     # Java keeps no routes on disk.
     [ "$server" = java ] || scenario "$server" large restart
   done
+}
+
+waits() {
+  local launcher properties=(-Dtls.test.mode.enable=false "-Dtls.server.certPath=$work/cert.pem" "-Dtls.server.keyPath=$work/key.pem"
+    -DmassEvictionGuard=false)
+  launcher=(taskset -c "$(python3 -c 'import os; print(max(os.sched_getaffinity(0)))')")
+  openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=localhost -keyout "$work/key.pem" -out "$work/cert.pem" -quiet
+  for server in java ${before:+one_before} one; do scenario "$server" waits waits; done
 }
 
 commits() {

@@ -3,7 +3,7 @@
 # slave acts for a master that is killed; the leader is killed while messages flow, and hangs; two of three nodes die;
 # all nodes are restarted; a broker of 4.9.7 comes and goes.
 #   scripts/interop.sh [--release 5.5.0|5.5.1|5.3.3] [--header json|rocketmq] [--nameserver ours|java] [--keep]
-#                      [--acting-master | --address-server | --cluster-test | --secure | --operations | --frozen ROUNDS [--pauses 15,60]]
+#                      [--acting-master | --address-server | --cluster-test | --secure | --operations | --page | --frozen ROUNDS [--pauses 15,60]]
 # --release     which RocketMQ is started
 # --header      the header serialization that brokers and Java clients use
 # --nameserver  java: three of Java's own nameservers, to see that the checks are right
@@ -12,6 +12,7 @@
 # --cluster-test  instead: clients that know only these nodes use a broker that knows only a Java nameserver
 # --secure      instead: Java with TLS and Go without, all signing, while the certificate is replaced; forged requests
 # --operations  instead: a drain under a running producer, and address views for a client behind forwarded ports; needs root
+# --page        instead: the web page while a broker pauses and dies; needs what scripts/page-test.sh needs
 # --frozen      instead: masters pause under clients of these nameservers and of Java's; prints what that costs each side
 # --pauses      the lengths of those pauses, in seconds; each is repeated ROUNDS times
 # --keep        leave the working folder, with all logs
@@ -39,6 +40,7 @@ while [ $# -gt 0 ]; do
     --cluster-test) parts="cluster test" ;;
     --secure) parts=secure ;;
     --operations) parts=operations ;;
+    --page) parts=page ;;
     --frozen) parts=frozen rounds=${2:?}; shift ;;
     --pauses) pauses=${2:?}; shift ;;
     --keep) keep=yes ;;
@@ -63,6 +65,7 @@ done
 . "$repository/tests/interop/scenarios/drain.sh"
 . "$repository/tests/interop/scenarios/views.sh"
 . "$repository/tests/interop/scenarios/frozen.sh"
+. "$repository/tests/interop/scenarios/page.sh"
 
 if [ "$parts" = operations ]; then
   check_operations "${arguments[@]}"
@@ -87,6 +90,11 @@ if [ "$parts" = "address server" ]; then
   exit
 fi
 start_client
+if [ "$parts" = page ]; then
+  check_page
+  summary
+  exit
+fi
 if [ "$parts" = frozen ]; then
   check_frozen
   summary

@@ -133,6 +133,19 @@ TABLES = {
         },
     ),
     "removal": ({"fleet": "irregular fleet", "vanish": "300 brokers × 10,000 topics"}, REMOVAL),
+    "waits": (
+        {"waits": "waits"},
+        {
+            "registrationMs": "registration",
+            "outageMs": "outage",
+            "listsMs": "lists",
+            "handshakesMs": "handshakes",
+            "reportsMs": "reports",
+            "snapshotMs": "snapshot",
+            "backupMs": "backup",
+            "besideReportsMs": "a registration beside reports",
+        },
+    ),
     "outage": ({"outage": "killed", "silence": "silent"}, {"outageMs": "first acknowledged write after, ms"}),
     "master-and-leader": ({"master_and_leader": "master and leader"}, {"replacedMs": "the slave is elected after, ms"}),
     "idle": (

@@ -32,7 +32,7 @@ test('a dead master turns the verdict, and its topics are not writable', async (
   await inspect('dead-master-nodes');
   await follow('2 topics not writable');
   await until(firstCells, ['orders', 'payments']);
-  await row(/^orders not writable 1 8 8/);
+  await row(/^orders not writable 1 8 0 of 8/);
   await master.register();
   await health(/^Healthy$/);
 });
@@ -112,6 +112,7 @@ test('a drain is a notice, unless it leaves a topic without a writable queue', a
   await follow('2');
   await until(firstCells, ['orders', 'payments']);
   await text('Topics on broker-b drained');
+  await row(/^orders writable 2 16 8 of 16 /);
   await follow('orders');
   await row(/^broker-b drained read only 8 8 shop/);
   await text('Producers can send to 1 of 2 broker names');
@@ -121,7 +122,7 @@ test('a drain is a notice, unless it leaves a topic without a writable queue', a
   await health(/^Healthy$/);
 });
 
-test('the reason for a drain is in each timeline and in the list, but not on an earlier drain', async (t) => {
+test('the reason for a drain is in the list and in each timeline, where it outlasts the drain', async (t) => {
   await Broker.start(t, { name: 'broker-r', topics: TOPICS });
   await write('brokers', 'drain', 'broker-r', '--force');
   await write('brokers', 'undrain', 'broker-r');
@@ -137,6 +138,21 @@ test('the reason for a drain is in each timeline and in the list, but not on an 
   } finally {
     await write('brokers', 'undrain', 'broker-r');
   }
+  await open('history');
+  await text('broker-r undrained');
+  await text(`broker-r drained (${MARKUP})`);
+});
+
+test('names that differ only in white space look different', async (t) => {
+  for (const name of ['twin', 'twin ', 'twin\u00a0']) await Broker.start(t, { name, topics: TOPICS });
+  await open('brokers?search=twin');
+  await until(async () => (await firstCells()).sort(), ['"twin "', '"twin\\u{a0}"', 'twin']);
+});
+
+test('a node that does not remember the lost topics says so in their list', async (t) => {
+  await intercept(t, '**/topics/lost?*', (route) => route.fulfill({ json: { total: 0, offset: 0, items: [], incomplete: true } }));
+  await open('topics');
+  await text('Ask a node that ran when the broker was lost.');
 });
 
 test('a topic that its master does not list is shown in its route and with its broker', async (t) => {

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { focused, health, inspect, item, next, open, page, press, row, tabTo, text } from './support/browser.js';
+import { firstCells, focused, follow, health, inspect, item, next, open, page, press, row, tabTo, text, until } from './support/browser.js';
 import { BASE_PORT, MARKUP, PATIENCE_MS, address, write } from './support/cluster.js';
 
 const background = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
@@ -26,6 +26,43 @@ test('topics come in pages', async () => {
   await text('26 to 50 of 1,200');
   await page.goBack();
   await text('1 to 25 of 1,200');
+});
+
+test('each page leads back to the one before', async () => {
+  await next();
+  await text('26 to 50 of 1,200');
+  const second = await firstCells();
+  await next();
+  await text('51 to 75 of 1,200');
+  await follow('Previous page');
+  await text('26 to 50 of 1,200');
+  assert.deepEqual(await firstCells(), second);
+  await follow('Previous page');
+  await text('1 to 25 of 1,200');
+});
+
+test('a link beyond the end of a list shows its last page', async () => {
+  await open('history?offset=100000');
+  await text(/^\d+ to (\d+) of \1$/);
+  await open('topics?sort=name&after=zzz');
+  await text('1,176 to 1,200 of 1,200');
+  await follow('Previous page');
+  await text('1,151 to 1,175 of 1,200');
+});
+
+test('going back returns to the same place', async () => {
+  await open('topics');
+  await text('1 to 25 of 1,200');
+  const link = page.getByRole('link', { name: 'play-topic-24', exact: true });
+  await link.scrollIntoViewIfNeeded();
+  const position = () => page.evaluate(() => scrollY);
+  const before = await position();
+  assert.ok(before > 0);
+  await link.click();
+  await text('Raw response');
+  await page.goBack();
+  await text('1 to 25 of 1,200');
+  await until(position, before);
 });
 
 test('the keyboard leads to a route, and a refresh keeps focus and what is unfolded', async () => {
@@ -62,6 +99,11 @@ test('KV and settings follow changes, and markup stays text', async () => {
   await text(MARKUP);
   await text('and 1 KiB more');
   await inspect('kv');
+  await follow('Show all');
+  await until(() => page.locator('#view pre').textContent(), 'é'.repeat(1024));
+  await inspect('kv-entry');
+  await open('kv?search=éé');
+  await text('not values');
   await open('settings');
   await row(`listenPort ${BASE_PORT}`);
   await write('settings', 'set', 'orderMessageEnable', 'true');

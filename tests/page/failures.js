@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { health, inspect, open, page, row, tab, text, warning } from './support/browser.js';
-import { BASE_PORT, BIN, DIR, address, nodes, write } from './support/cluster.js';
+import { BASE_PORT, BIN, DIR, address, nodes, retry, write } from './support/cluster.js';
 
 test('routes that differ at one revision are called diverged', async (t) => {
   // No real cluster can be made to do this.
@@ -14,6 +14,22 @@ test('routes that differ at one revision are called diverged', async (t) => {
   t.after(() => page.unrouteAll());
   await open('topics');
   await text('diverged: nodes 1, 3 vs. node 2');
+});
+
+test('clicks do not put off the warning about a frozen node', async (t) => {
+  const pid = Number(readFileSync(`${DIR}/1.pid`));
+  await open('members');
+  await health(/^Healthy$/);
+  process.kill(pid, 'SIGSTOP');
+  t.after(() => process.kill(pid, 'SIGCONT'));
+  let clicks = 0;
+  await retry(async () => {
+    await tab(clicks++ % 2 ? 'Members' : 'KV');
+    assert.equal(await page.locator('#health').textContent(), 'Unknown');
+  });
+  await warning('this node is not responding');
+  process.kill(pid, 'SIGCONT');
+  await health(/^Healthy$/);
 });
 
 test('a dead node is an alert', async () => {
@@ -25,6 +41,9 @@ test('a dead node is an alert', async () => {
   await inspect('node-down');
   await open('topics');
   await text('Node 3 could not be compared');
+  await page.getByRole('link', { name: 'Degraded: node 3' }).click();
+  await row(/^3 unreachable/);
+  await open('topics');
 });
 
 test('without a majority the page says so, and without its node it keeps what it had', async (t) => {

@@ -5,7 +5,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { inspect, page, row } from './support/browser.js';
+import { focused, inspect, page, row, tab } from './support/browser.js';
 import { BASE_PORT, BIN, DIR, origin, retry } from './support/cluster.js';
 
 test('a node that enforces its users asks for a token, and shows data only with the right one', async (t) => {
@@ -38,7 +38,14 @@ test('a node that enforces its users asks for a token, and shows data only with 
   await page.goto(`${origin}/#nodes`);
   await page.getByText('shows its data only with a token').waitFor();
   await inspect('token');
-  await page.goto(`${origin}/#kv`);
+  assert.equal(await focused(), 'token');
+  await page.keyboard.type('half-a-tok');
+  await tab('KV');
+  await page.getByText('shows its data only with a token').waitFor();
+  await page.getByLabel('Search').click();
+  await Promise.all([page.waitForResponse(/search=sh/), page.keyboard.type('sh')]);
+  await page.keyboard.type('op', { delay: 300 });
+  assert.equal(await page.getByLabel('Search').inputValue(), 'shop');
   const enter = async (text) => {
     await page.getByLabel('Token').fill(text);
     await page.keyboard.press('Enter');
@@ -49,4 +56,10 @@ test('a node that enforces its users asks for a token, and shows data only with 
   await enter(` ${viewer.trim()}\u200b`);
   await row(/made-up-value/);
   assert.equal(await page.getByLabel('Token').isVisible(), false);
+  await page.reload();
+  await row(/made-up-value/);
+  run('users', 'delete', 'viewer', ...asOperator);
+  await page.getByText('does not know that token').waitFor();
+  await page.reload();
+  await page.getByText('shows its data only with a token').waitFor();
 });

@@ -3,17 +3,28 @@
 /** @import { Context, Parameters, Responses } from './types.js' */
 import { queryString } from './place.js';
 
-const TIMEOUT_MS = 10000;
+export const TIMEOUT_MS = 10000;
 const KEPT_RESPONSES_MAX = 200;
+export const NOT_RESPONDING = 'this node is not responding';
 
-/** Kept in memory only, so that it ends with the tab and no other page of this origin finds it. */
 let token = '';
 
-/** @type {(entered: string) => void} */
+/**
+ * Keeps the token for as long as this browser tab lives. Without an argument, takes the one that is kept.
+ * @type {(entered?: string) => void}
+ */
 export function useToken(entered) {
+  try {
+    entered ??= sessionStorage.token;
+    sessionStorage.token = entered ?? '';
+  } catch {
+    // A browser that refuses storage keeps the token until the next load.
+  }
   // A header cannot hold anything else, and pasting may add invisible characters.
-  token = entered.replace(/[^!-~]/g, '');
+  token = entered?.replace(/[^!-~]/g, '') ?? '';
 }
+
+export const hasToken = () => token !== '';
 
 /** @type {(error: unknown) => boolean} */
 export const needsToken = (error) => error instanceof HttpError && error.status === 401;
@@ -42,7 +53,7 @@ function messageOf(body) {
 export async function get(path, canceled) {
   const signal = AbortSignal.any([canceled, AbortSignal.timeout(TIMEOUT_MS)]);
   const response = await fetch(path, { signal, cache: 'no-store', headers: token ? { authorization: `Bearer ${token}` } : {} })
-    .catch(() => Promise.reject(new Error('this node is not responding')));
+    .catch(() => Promise.reject(new Error(NOT_RESPONDING)));
   if (!response.ok) throw new HttpError(response.status, await response.text());
   return response;
 }

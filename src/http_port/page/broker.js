@@ -5,7 +5,7 @@ import { mappedAddress } from './address-views.js';
 import { optional } from './api.js';
 import { controlledGroup } from './controller.js';
 import { block, code, element, figures, heading, notice, paragraph, quiet, whole } from './dom.js';
-import { duration, number, role, time } from './format.js';
+import { distinct, duration, number, role, time } from './format.js';
 import { bySeverity, markBadges, urgency } from './marks.js';
 import { link } from './place.js';
 import { sortedTable } from './table.js';
@@ -22,7 +22,7 @@ const PROCESSES = {
       by: (member) => urgency(member.marks),
       cell: ({ marks }) => (marks.length > 0 ? markBadges(marks) : 'ok'),
     },
-    { head: 'Address', id: 'address', by: (member) => member.address, cell: (member) => whole(member.address) },
+    { head: 'Address', id: 'address', by: (member) => member.address, cell: (member) => whole(distinct(member.address)) },
     { head: 'HA address', cell: ({ haAddress }) => haAddress && whole(haAddress) },
     { head: 'Idle time', id: 'idle', by: (member) => member.idleMs, cell: (member) => duration(member.idleMs) ?? 'unknown' },
     { head: 'Timeout', cell: (member) => duration(member.timeoutMs) },
@@ -50,7 +50,7 @@ const drainDetails = ({ drainedBy, drainedUnixMs, drainReason }) => [
 const markNotices = (group) => bySeverity(group.marks).map(({ id, level, text, meaning }) =>
   notice(level, element('strong', { class: 'sentence' }, `${text}.`), ' ', meaning, id === 'drained' && drainDetails(group),
     id === 'conflict' && group.conflict && ` ${group.conflict}.`,
-    id.endsWith('lost') && group.lost?.map(({ id, address }) => ` The ${role(id)} was at ${address}.`)));
+    id.endsWith('lost') && group.lost?.map(({ id, address }) => ` The ${role(id)} was at ${distinct(address)}.`)));
 
 /** @type {(place: Place, group: Group) => Content} */
 const registration = (place, group) => [

@@ -2,7 +2,7 @@
 
 /** @import { Content, Context, Group, TableOptions } from './types.js' */
 import { block, quiet } from './dom.js';
-import { duration, number, role } from './format.js';
+import { distinct, duration, number, role } from './format.js';
 import { brokerLink, markBadges, urgency } from './marks.js';
 import { checkbox, filters, isSet } from './place.js';
 import { matching, sortedTable } from './table.js';
@@ -38,8 +38,8 @@ const TABLE = {
       head: 'Addresses', id: 'address', layout: 'bare',
       by: (group) => group.members[0]?.address,
       cell: ({ members, lost }) => [
-        members.map(({ id, address }) => block(`${address} (${role(id)})`)),
-        lost?.map(({ id, address }) => block(`${address} (${role(id)}, lost)`)),
+        members.map(({ id, address }) => block(`${distinct(address)} (${role(id)})`)),
+        lost?.map(({ id, address }) => block(`${distinct(address)} (${role(id)}, lost)`)),
       ],
     },
   ],

@@ -1,9 +1,10 @@
 // The KV entries and the settings.
 
 /** @import { Column, Content, Context, KvEntry, Setting, TableOptions } from './types.js' */
-import { element, heading, quiet, whole } from './dom.js';
+import { element, heading, paragraph, quiet, whole } from './dom.js';
 import { bytes } from './format.js';
-import { PAGE_ITEMS, offsetOf, offsetRange, paged } from './paging.js';
+import { PAGE_ITEMS, fetchPage, offsetRange, paged } from './paging.js';
+import { link } from './place.js';
 import { matching, sortOf, sortedTable, table } from './table.js';
 
 /** @type {TableOptions<KvEntry>} The IDs are the API's values of `sort`. */
@@ -14,8 +15,8 @@ const KV_ENTRIES = {
     { head: 'Key', id: 'key', cell: (entry) => entry.key },
     {
       head: 'Value', layout: 'wide',
-      cell: ({ value, bytesLeftOut }) =>
-        [value, bytesLeftOut > 0 && quiet('and ', bytes(bytesLeftOut), ' more; see raft-namesrv kv get')],
+      cell: ({ namespace, key, value, bytesLeftOut }) =>
+        [value, bytesLeftOut > 0 && quiet('and ', bytes(bytesLeftOut), ' more. ', link('entry', { namespace, key }, 'Show all'))],
     },
   ],
 };
@@ -23,8 +24,18 @@ const KV_ENTRIES = {
 /** @type {(context: Context) => Promise<Content>} */
 export async function kvView(context) {
   const { id, descending } = sortOf(context, KV_ENTRIES);
-  const page = await context.api('kv/entries', { search: context.query.search, offset: offsetOf(context), sort: id, descending });
-  return paged(context, offsetRange(page), table(context, page.items.slice(0, PAGE_ITEMS), KV_ENTRIES));
+  const { search } = context.query;
+  const page = await fetchPage(context, (offset) => context.api('kv/entries', { search, offset, sort: id, descending }));
+  return [
+    paged(context, offsetRange(page), table(context, page.items.slice(0, PAGE_ITEMS), KV_ENTRIES)),
+    Boolean(search) && quiet('Only namespaces and keys are searched, not values.'),
+  ];
+}
+
+/** @type {(context: Context) => Promise<Content>} */
+export async function entryView({ api, query: { namespace = '', key = '' } }) {
+  const [entry] = (await api('kv/entries', { namespace, key })).items;
+  return entry ? element('pre', { tabindex: 0 }, entry.value) : paragraph('There is no such entry.');
 }
 
 /** @type {Column<Setting>} */

@@ -2,7 +2,7 @@
 
 /** @import { Column, Content, Context, ControlledGroup, Replica } from './types.js' */
 import { badge, block, code, element, heading, joined, paragraph, quiet, whole } from './dom.js';
-import { bytes, number } from './format.js';
+import { bytes, distinct, number } from './format.js';
 import { markedBrokerLink, marksIn } from './marks.js';
 import { matching, sortedTable } from './table.js';
 import { timeline } from './timeline.js';
@@ -13,7 +13,7 @@ const LAST_ELECTIONS = 5;
 function replicaLine(group, { id, address, alive, inSync, lagBytes }) {
   const isMaster = id === group.master;
   return block(joined([
-    whole(`${id}: ${address}`),
+    whole(`${id}: ${distinct(address)}`),
     isMaster && badge(alive ? 'good' : 'bad', 'master'),
     !alive && badge('bad', 'dead'),
     !isMaster && badge(inSync ? 'good' : 'warn', inSync ? 'in sync' : 'not in sync'),

@@ -60,3 +60,11 @@ export function time(unixMs) {
 
 /** @type {(id: number | string) => string} */
 export const role = (id) => (Number(id) === 0 ? 'master' : `slave ${id}`);
+
+/**
+ * Quotes a name whose white space would not be seen, so that it differs from the name without it.
+ * @type {(name: string) => string}
+ */
+export const distinct = (name) => (/^ | $|[^\S ]/.test(name)
+  ? `"${name.replace(/[^\S ]/g, (space) => `\\u{${space.charCodeAt(0).toString(16)}}`)}"`
+  : name);

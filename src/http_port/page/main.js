@@ -1,12 +1,13 @@
 // Shows the view that the URL names, and keeps it current.
 
 /** @import { Cluster, Content, Context, Place, Status } from './types.js' */
-import { forgetResponses, jsonApi, keptApi, needsToken, optional, useToken } from './api.js';
+import { NOT_RESPONDING, TIMEOUT_MS, forgetResponses, hasToken, jsonApi, keptApi, needsToken, optional, useToken } from './api.js';
 import { badge, notice, paragraph, update } from './dom.js';
 import { time } from './format.js';
 import { hasLegend, learnLegend } from './marks.js';
 import { otherPages } from './other-pages.js';
 import { FIRST_PAGE, currentPlace, href, toggled } from './place.js';
+import { leavePosition, restorePosition } from './scroll.js';
 import { sample } from './traffic.js';
 import { verdict } from './verdict.js';
 import { views } from './views.js';
@@ -29,6 +30,8 @@ let loading = new AbortController();
 let lastAnswer;
 /** @type {Error | undefined} Set while the node does not even answer the header's requests. */
 let outage;
+/** @type {ReturnType<typeof setTimeout> | undefined} Outlives canceled requests, so that clicks cannot put off the warning. */
+let silence;
 
 /** @type {() => Place} */
 function place() {
@@ -56,6 +59,7 @@ function showView(content, unixMs, error) {
       `Node ${status.nodeId} serves this page, and its data may be stale. `, status.ready ? 'It has no leader.' : 'It is not ready.'),
     error && notice('bad', `This data is ${unixMs ? 'out of date' : 'unavailable'}: ${error.message}.`,
       unixMs && [' Last updated ', time(unixMs), '.'], links));
+  if (unixMs) restorePosition();
   update(part('updated'), 'Read only.', status && unixMs && [` From node ${status.nodeId} at `, time(unixMs), '.']);
 }
 
@@ -81,6 +85,13 @@ async function showOutdated(error) {
   else showView(shown[0], Math.min(...times), error);
 }
 
+/** @type {(error: Error) => Promise<void>} */
+function showOutage(error) {
+  update(part('health'), badge('bad', 'Unknown'));
+  outage = error;
+  return showOutdated(error);
+}
+
 /**
  * The first member's host and the start of the cluster's ID. Every node gives the same name.
  * @type {(cluster: Cluster, status: Status) => string}
@@ -100,17 +111,20 @@ function showName(name) {
 function askForToken() {
   forgetResponses();
   outage = undefined;
-  const isAgain = !part('sign-in').hidden && token.value;
-  update(part('problem'), notice('warn', isAgain ? 'This node does not know that token.' : 'This node shows its data only with a token.',
+  update(part('health'), badge('bad', 'Unknown'));
+  update(part('problem'), notice('warn', hasToken() ? 'This node does not know that token.' : 'This node shows its data only with a token.',
     ' Enter NAME:SECRET of any user. To create one that can only read, run raft-namesrv users put NAME --role client.'));
   update(part('view'));
+  useToken('');
+  const takesFocus = part('sign-in').hidden && document.activeElement !== search;
   part('sign-in').hidden = false;
-  token.focus();
+  if (takesFocus) token.focus();
 }
 
 async function refresh({ announce = false } = {}) {
   cancel();
   const { signal } = (loading = new AbortController());
+  silence ??= setTimeout(showOutage, TIMEOUT_MS, new Error(NOT_RESPONDING));
   const api = jsonApi(signal);
   const marked = api('fleet', MARKED);
   const context = {
@@ -129,6 +143,10 @@ async function refresh({ announce = false } = {}) {
   if (outage) await showOutdated(outage);
   try {
     const answers = await header;
+    if (!signal.aborted) {
+      clearTimeout(silence);
+      silence = undefined;
+    }
     if (answers instanceof Error) throw answers;
     await marked.catch((error) => needsToken(error) && Promise.reject(error));
     if (signal.aborted) return;
@@ -145,10 +163,8 @@ async function refresh({ announce = false } = {}) {
     else showView(content, Date.now());
   } catch (error) {
     if (signal.aborted) return;
-    update(part('health'), badge('bad', 'Unknown'));
     if (needsToken(error)) return askForToken();
-    outage = error instanceof Error ? error : new Error(String(error));
-    await showOutdated(outage);
+    await showOutage(error instanceof Error ? error : new Error(String(error)));
   }
   if (announce) update(part('found'), part('view').querySelector('.count')?.textContent);
   if (live.checked && !document.hidden) timer = setTimeout(refresh, REFRESH_MS);
@@ -171,6 +187,7 @@ function open() {
 
 /** Sorting, filtering and paging stay within a view, so they keep its content and the focus. */
 function navigate() {
+  leavePosition();
   const { view, query } = place();
   if (views[view].title(query) !== part('title').textContent) {
     open();
@@ -211,9 +228,11 @@ part('sign-in').addEventListener('submit', (event) => {
 live.addEventListener('change', () => (live.checked ? refresh() : clearTimeout(timer)));
 theme.addEventListener('change', () => setTheme(theme.value));
 search.addEventListener('input', () => {
-  history.replaceState(null, '', href(place(), { ...FIRST_PAGE, search: search.value || undefined }));
+  history.replaceState(history.state, '', href(place(), { ...FIRST_PAGE, search: search.value || undefined }));
   cancel();
   timer = setTimeout(refresh, TYPING_PAUSE_MS, { announce: true });
 });
 setTheme();
+useToken();
+leavePosition();
 open();

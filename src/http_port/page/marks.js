@@ -2,6 +2,7 @@
 
 /** @import { Content, Fleet, Mark } from './types.js' */
 import { badge, joined } from './dom.js';
+import { distinct } from './format.js';
 import { link } from './place.js';
 
 /** @type {Mark[]} The most severe first. */
@@ -41,7 +42,7 @@ export function marksIn(fleet) {
 }
 
 /** @type {(name: string) => Element} */
-export const brokerLink = (name) => link('broker', { name }, name);
+export const brokerLink = (name) => link('broker', { name }, distinct(name));
 
 /** @type {(name: string, marks: string[]) => Content} */
 export const markedBrokerLink = (name, marks) => joined([brokerLink(name), markBadges(marks)], ' ');

@@ -14,7 +14,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// Path, type and content.
-const FILES: [(&str, &str, &str); 28] = [
+const FILES: [(&str, &str, &str); 29] = [
     ("/", "text/html; charset=utf-8", include_str!("index.html")),
     ("/page/style.css", "text/css; charset=utf-8", include_str!("style.css")),
     ("/page/main.js", SCRIPT, include_str!("main.js")),
@@ -37,6 +37,7 @@ const FILES: [(&str, &str, &str); 28] = [
     ("/page/place.js", SCRIPT, include_str!("place.js")),
     ("/page/route.js", SCRIPT, include_str!("route.js")),
     ("/page/runbook.js", SCRIPT, include_str!("runbook.js")),
+    ("/page/scroll.js", SCRIPT, include_str!("scroll.js")),
     ("/page/table.js", SCRIPT, include_str!("table.js")),
     ("/page/timeline.js", SCRIPT, include_str!("timeline.js")),
     ("/page/topics.js", SCRIPT, include_str!("topics.js")),

@@ -14,12 +14,12 @@ export const PAGE_ITEMS = 25;
  * @property {number} offset
  * @property {number} count
  * @property {Parameters} first The changes to the URL that lead to the first page.
- * @property {Parameters} [previous] Absent if the list can only be read forward.
+ * @property {Parameters} previous
  * @property {Parameters} next
  */
 
 /** @type {(place: Place, prefix?: string) => number} */
-export function offsetOf({ query }, prefix = '') {
+function offsetOf({ query }, prefix = '') {
   const offset = Number(query[`${prefix}offset`]);
   return Number.isSafeInteger(offset) && offset > 0 ? offset : 0;
 }
@@ -31,16 +31,29 @@ export function offsetRange({ total, offset }, prefix = '', size = PAGE_ITEMS) {
   return { total, offset, count, first: at(0), previous: at(offset - size), next: at(offset + size) };
 }
 
-/** @type {(page: { total: number, offset: number, count: number }, next: Parameters) => Range} */
-export const cursorRange = (page, next) => ({ ...page, first: FIRST_PAGE, next });
+/** @type {(page: { total: number, offset: number, count: number }, previous: Parameters, next: Parameters) => Range} */
+export const cursorRange = (page, previous, next) =>
+  ({ ...page, first: FIRST_PAGE, previous: page.offset > PAGE_ITEMS ? previous : FIRST_PAGE, next });
+
+/** @type {(total: number, size?: number) => number} */
+const lastOffset = (total, size = PAGE_ITEMS) => Math.max(0, Math.ceil(total / size) - 1) * size;
+
+/**
+ * Fetches the current page of a list that the node splits. If the list has shrunk, that is its last page.
+ * @type {<Found extends { total: number, offset: number }>(place: Place, fetchAt: (offset: number) => Promise<Found>,
+ *   prefix?: string) => Promise<Found>}
+ */
+export async function fetchPage(place, fetchAt, prefix) {
+  const page = await fetchAt(offsetOf(place, prefix));
+  return page.total > 0 && page.offset >= page.total ? fetchAt(lastOffset(page.total)) : page;
+}
 
 /**
  * Selects the current page of a complete list. If the list has shrunk, that is its last page.
  * @type {<Item>(place: Place, all: Item[], prefix?: string, size?: number) => { items: Item[], range: Range }}
  */
 export function pageOf(place, all, prefix = '', size = PAGE_ITEMS) {
-  const lastOffset = Math.max(0, Math.ceil(all.length / size) - 1) * size;
-  const offset = Math.min(offsetOf(place, prefix), lastOffset);
+  const offset = Math.min(offsetOf(place, prefix), lastOffset(all.length, size));
   return { items: all.slice(offset, offset + size), range: offsetRange({ total: all.length, offset }, prefix, size) };
 }
 
@@ -54,7 +67,7 @@ function pageLinks(place, { total, offset, count, first, previous, next }) {
   }, text);
   return count < total && [
     pageLink('First', first, offset > 0),
-    previous && pageLink('Previous', previous, offset > 0),
+    pageLink('Previous', previous, offset > 0),
     pageLink('Next', next, offset + count < total),
   ];
 }

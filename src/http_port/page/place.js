@@ -4,7 +4,7 @@
 import { element } from './dom.js';
 
 /** The changes that return a list to its first page. */
-export const FIRST_PAGE = { offset: undefined, after: undefined, afterValue: undefined, 'lost-offset': undefined };
+export const FIRST_PAGE = { offset: undefined, after: undefined, afterValue: undefined, backward: undefined, 'lost-offset': undefined };
 
 /** @type {(parameters: Parameters) => string} */
 export function queryString(parameters) {

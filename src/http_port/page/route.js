@@ -4,7 +4,7 @@
 import { optional } from './api.js';
 import { agreement, named, notCompared, variants } from './compare.js';
 import { badge, block, code, element, heading, joined, notice, paragraph, quiet, whole } from './dom.js';
-import { counted, firstOf, number, role } from './format.js';
+import { counted, distinct, firstOf, number, role } from './format.js';
 import { brokerLink, markBadges, markedBrokerLink, marksIn, urgency } from './marks.js';
 import { matching, sortedTable } from './table.js';
 import { fetchHistory, subjectHistory } from './timeline.js';
@@ -53,7 +53,7 @@ const COLUMNS = [
   {
     head: 'Addresses', id: 'address', layout: 'bare',
     by: (row) => Object.values(row.brokerAddrs)[0],
-    cell: (row) => Object.entries(row.brokerAddrs).map(([id, address]) => block(`${address} (${role(id)})`)),
+    cell: (row) => Object.entries(row.brokerAddrs).map(([id, address]) => block(`${distinct(address)} (${role(id)})`)),
   },
 ];
 

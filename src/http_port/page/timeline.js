@@ -5,7 +5,7 @@ import { optional } from './api.js';
 import { badge, block, element, heading, quiet } from './dom.js';
 import { counted, timeParts } from './format.js';
 import { brokerLink, markBadges, marksIn, topicLink } from './marks.js';
-import { PAGE_ITEMS, offsetOf, offsetRange, pageOf, paged } from './paging.js';
+import { PAGE_ITEMS, fetchPage, offsetRange, pageOf, paged } from './paging.js';
 import { checkbox, filters, valuesOf } from './place.js';
 
 const SUBJECT_RECORDS_MAX = 100;
@@ -48,15 +48,8 @@ function sentence({ what, topic, broker }) {
   return [parts, rest];
 }
 
-/**
- * A record lacks the reason for its drain. The node knows it only while that drain lasts.
- * @type {(record: Change, fleet: Fleet | null) => string | false | undefined}
- */
-const drainReason = ({ kind, broker, unixMs }, fleet) => kind === 'brokerDrained'
-  && fleet?.groups.find((group) => group.broker === broker && group.drainedUnixMs === unixMs)?.drainReason;
-
-/** @type {(record: Change, marks: string[], reason: Content) => Element} */
-function entry(record, marks, reason) {
+/** @type {(record: Change, marks: string[]) => Element} */
+function entry(record, marks) {
   const { section, peer, node, revision } = record;
   const isProminent = section === 'cluster' || section === 'admin';
   return element('li', { class: isProminent && 'prominent' },
@@ -64,14 +57,14 @@ function entry(record, marks, reason) {
       timeParts(record.unixMs).clock, ' ',
       section && badge(isProminent ? 'info' : 'plain', SECTIONS.get(section) ?? section)),
     block(
-      block(sentence(record), reason && [' (', reason, ')']),
+      block(sentence(record)),
       quiet(
         `Revision ${revision}, ${peer ? `${peer} at ` : ''}node ${node}`,
         marks.length > 0 && ['. Now: ', markBadges(marks)])));
 }
 
 /**
- * Shows records under their days. `fleet` supplies the current marks and drains of the broker names.
+ * Shows records under their days. `fleet` supplies the current marks of the broker names.
  * @type {(records: Change[], fleet: Fleet | null) => Content}
  */
 export function timeline(records, fleet) {
@@ -84,7 +77,7 @@ export function timeline(records, fleet) {
     const { day, zone } = timeParts(record.unixMs);
     const label = zone ? `${day} (${zone})` : day;
     if (days.at(-1)?.day !== label) days.push({ day: label, entries: [] });
-    days[days.length - 1].entries.push(entry(record, record.broker ? marksOf(record.broker) : [], drainReason(record, fleet)));
+    days[days.length - 1].entries.push(entry(record, record.broker ? marksOf(record.broker) : []));
   }
   return element('div', { class: 'timeline' },
     days.map(({ day, entries }) => [element('div', { class: 'day' }, day), element('ol', { 'aria-label': day }, entries)]));
@@ -113,7 +106,7 @@ export function subjectHistory(place, history, fleet) {
 export async function historyView(context) {
   const { api, query } = context;
   const sections = valuesOf(context, 'sections').filter((section) => SECTIONS.has(section)).join() || undefined;
-  const page = await api('changes', { search: query.search, offset: offsetOf(context), sections });
+  const page = await fetchPage(context, (offset) => api('changes', { search: query.search, offset, sections }));
   const records = page.items.slice(0, PAGE_ITEMS);
   return [
     filters('Sections', quiet('Only:'), [...SECTIONS].map(([id, label]) => checkbox(context, label, 'sections', id))),

@@ -71,7 +71,7 @@ export interface Responses {
   'kv/entries': Page<KvEntry>;
   settings: Schemas['Settings'];
   status: Status;
-  'topics/lost': Page<LostTopic>;
+  'topics/lost': Schemas['LostTopicPage'];
   views: AddressView[];
 }
 

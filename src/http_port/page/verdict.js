@@ -43,7 +43,10 @@ const unwritableLevel = (found) => (found.some(({ mark }) => mark.level === 'bad
 function nodesBadge(cluster) {
   if (cluster.healthy) return null;
   const hasLeader = cluster.nodes.some((node) => node.status?.leader != null);
-  return hasLeader ? badge('warn', 'Degraded') : badge('bad', 'No leader');
+  const alerted = cluster.alerts.filter((alert) => !alert.acknowledgedForSeconds).flatMap((alert) => alert.node ?? []);
+  const ids = [...new Set(alerted)].sort((a, b) => a - b);
+  const which = ids.length > 0 && `: ${ids.length > 1 ? 'nodes' : 'node'} ${ids.join(', ')}`;
+  return link('nodes', {}, hasLeader ? badge('warn', ['Degraded', which]) : badge('bad', 'No leader'));
 }
 
 /** @type {(cluster: Cluster, fleet: Fleet | null) => Content} */

@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 use storage::controller::Candidate;
 use storage::directives::Directive;
 
-/// The end of the master's log at the time of a request. Under load, a slave never reaches the current end.
+/// The offset that a switchover's winner must reach: the end of the master's log at the time of the request. It is
+/// fixed then, because under load a slave never reaches the current end.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::controller) struct Target {
     pub(in crate::controller) master_epoch: i32,
@@ -17,7 +18,8 @@ pub(in crate::controller) struct Target {
 }
 
 impl Target {
-    /// Returns `None` without a living master, which makes an operator's election a failover.
+    /// Returns the end of the master's log, or `None` without a living master. An operator's election is then a
+    /// failover.
     pub(in crate::controller) fn of(seen: &Observed<'_>) -> Option<Self> {
         Self::of_replica(seen, seen.group.master?)
     }
@@ -39,7 +41,8 @@ fn objections(
     behind: Option<i64>,
 ) -> impl Iterator<Item = WinnerObjection> + use<> {
     let is_registered = |id: &i64| seen.registration(*id).is_some();
-    // If none is, the brokers may use other nameservers.
+    // An unregistered replica draws an objection only if another replica is registered. If none is, the group may be
+    // registering with other nameservers.
     let is_unregistered = !is_registered(&id) && seen.group.replicas.keys().any(is_registered);
     let is_other_plain = seen.plain_master().is_some_and(|plain| seen.group.address(id) != Some(plain));
     let all = [
@@ -48,7 +51,8 @@ fn objections(
         seen.has_lost_log(id).then_some(WinnerObjection::LostLog),
         restarts::hold(seen, id).map(WinnerObjection::Restarted),
         shortfall::veto(seen, id).map(WinnerObjection::Short),
-        // The last veto, because it passes by itself. A restart has ended the sends.
+        // A readmitted former master must wait until its pending sends have timed out, unless a restart has ended them.
+        // This veto comes last because it expires by itself, and must not hide a lasting one.
         (seen.readmitted.contains(&id) && !seen.has_restarted(id)).then_some(WinnerObjection::Readmitted),
         is_unregistered.then_some(WinnerObjection::Unregistered),
         (!seen.is_responsive(id)).then(|| WinnerObjection::Unheard(seen.silence(id))),
@@ -67,8 +71,8 @@ pub(super) fn has_lost_messages(seen: &Observed<'_>, id: i64) -> bool {
     seen.has_lost_log(id) || matches!(restarts::hold(seen, id), Some(Doubt::LongerLog(_)))
 }
 
-/// Returns whether the set's only member is back without messages, and this running replica has more than it. A group
-/// that has not asked to wait goes on with that replica.
+/// Returns whether the set's only member has returned with messages lost, and `candidate` has a longer log. A group
+/// whose loss policy is `Elect` lets such a candidate win from outside the set.
 pub(in crate::controller) fn outlasts_set(seen: &Observed<'_>, candidate: &Candidate) -> bool {
     let group = &*seen.group;
     let is_outlasted = |member: &i64| {
@@ -79,7 +83,8 @@ pub(in crate::controller) fn outlasts_set(seen: &Observed<'_>, candidate: &Candi
         && group.sync_state_set.len() == 1
         && !seen.is_paused()
         && group.sync_state_set.iter().all(is_outlasted)
-        // Without the offset of its election, the member is only presumed to lack an earlier epoch's messages.
+        // A candidate from an earlier epoch qualifies only if the offset at the member's election is known. Without
+        // that offset, the member's loss is only presumed.
         && (candidate.epoch >= restarts::last_epoch(group) || seen.table.election_offset(seen.broker).is_some())
         && veto(seen, candidate.id).is_ok()
 }
@@ -91,7 +96,7 @@ pub(in crate::controller) fn false_newcomers(
     members: &BTreeSet<i64>,
     target: Option<Target>,
 ) -> BTreeSet<i64> {
-    // An older heartbeat may be from before the replica caught up.
+    // Only a current heartbeat can show that a replica is behind. An older one may predate its catching up.
     let is_behind = |id| {
         seen.has_current_offset(id)
             && seen
@@ -106,7 +111,8 @@ pub(in crate::controller) fn false_newcomers(
         .collect()
 }
 
-/// Returns the first objection that only [ranks](Effect::Ranks). Without a `target`, its offset is not checked.
+/// Returns the first objection that only [ranks](Effect::Ranks). Without a `target`, the candidate's offset is not
+/// checked.
 pub(in crate::controller) fn may_win(
     seen: &Observed<'_>,
     candidate: &Candidate,
@@ -116,16 +122,17 @@ pub(in crate::controller) fn may_win(
     objections(seen, candidate.id, behind).find(|why| why.effect() == Effect::Ranks).map_or(Ok(()), Err)
 }
 
-/// Returns the running replicas, best first. Outside the set, a longer log may have more acknowledged messages,
-/// so objections do not count there.
+/// Returns the running replicas, best first. Objections that only rank are ignored for replicas outside the set,
+/// because there the longer log may hold more acknowledged messages.
 pub(in crate::controller) fn ranked(seen: &Observed<'_>) -> Vec<Candidate> {
     let mut all = seen.candidates();
     all.sort_by_cached_key(|c| {
         let is_preferred = c.is_in_sync && may_win(seen, c, None).is_ok();
-        // The epoch file outlives a lost log, so only the offset counts after a restart.
+        // Among equally fit replicas, a restarted one ranks last. Its epoch is ignored, because the epoch file can
+        // outlive a lost log.
         let standing = (!seen.has_restarted(c.id)).then_some((c.epoch, is_preferred));
         let fitness = (!has_lost_messages(seen, c.id), c.is_in_sync, !seen.is_excluded(c.id));
-        // A topic can be created again, but a message cannot.
+        // The offset outranks missing topics, because a topic can be created again and a message cannot.
         (Reverse((fitness, standing, c.max_offset)), seen.lacking_topics.contains(&c.id), c.priority, c.id)
     });
     all

@@ -1,6 +1,6 @@
-//! The role that each winner has registered with at this node. The tables cannot always tell: they list the winner as
-//! the master from its election on, they refuse its registrations as a slave, and its first one as the master may
-//! change nothing in them.
+//! The role that each election's winner has registered with at this node. The node tracks it because the tables cannot
+//! always tell: they list the winner as the master from its election on, they refuse its registrations as a slave, and
+//! its first registration as the master may change nothing in them.
 
 use super::observed::{Claim, Observed};
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ use storage::command::Name;
 /// A broker registers at least every 60 s.
 const REGISTERED_WITHIN_MS: u64 = 90_000;
 
-/// By broker name, with the master epoch.
+/// The role that each winner has registered with, and the master epoch in which it did, by broker name.
 #[derive(Debug, Default)]
 pub(in crate::controller) struct Claims(BTreeMap<Name, (i32, Claim)>);
 
@@ -19,7 +19,8 @@ impl Claims {
         let (group, table) = (&*seen.group, seen.table);
         let is_open = group.master_address() == Some(address)
             && group.master.is_some_and(|master| !seen.has_registered_role(master));
-        // A master does not become a slave within its epoch, so such a registration was delayed.
+        // Once the winner has registered as the master, ignore its registrations as a slave. A master does not become a
+        // slave within its epoch, so they were delayed.
         if is_open && ![Some(claim), Some(Claim::Master)].contains(&self.heard(seen)) {
             self.0.retain(|broker, (epoch, _)| {
                 let group = table.controlled_group(broker);
@@ -31,8 +32,9 @@ impl Claims {
 
     pub(in crate::controller) fn of(&self, seen: &Observed<'_>, unix_ms: u64) -> Option<Claim> {
         let group = &*seen.group;
-        // This node may have restarted, or get no registrations. A grown set is no proof, because a slave proposes
-        // sets too, but that slave would have registered by now.
+        // If this node has seen no registration of the winner, as after a restart, presume that the winner is the
+        // master once its set has grown and `REGISTERED_WITHIN_MS` has passed. A grown set alone is no proof, because a
+        // winner that stayed a slave proposes sets too. But that slave would have registered by now.
         let is_presumed = group.sync_state_set.len() > 1
             && group
                 .notes
@@ -41,7 +43,7 @@ impl Claims {
         self.heard(seen).or(is_presumed.then_some(Claim::Master))
     }
 
-    /// Returns only what a registration has shown.
+    /// Returns the role that the winner has registered with in the current epoch. Unlike `of`, it presumes nothing.
     pub(in crate::controller) fn heard(&self, seen: &Observed<'_>) -> Option<Claim> {
         self.0
             .get(seen.broker)

@@ -28,7 +28,7 @@ pub(super) fn has_unregistered(seen: &Observed<'_>) -> bool {
     cause == Some(RemovedBy::Removal(Cause::Asked))
 }
 
-/// Replaces the master once it has stopped acknowledging. `closed_for` is the time since it closed its clients'
+/// Replaces the master once it has stopped acknowledging. `closed_for` is the time since the master closed its clients'
 /// connections.
 pub(in crate::controller) fn replace(
     seen: &Observed<'_>,
@@ -36,11 +36,13 @@ pub(in crate::controller) fn replace(
     closed_for: Option<Duration>,
 ) -> Option<Update> {
     let master = seen.group.master.filter(|_| has_unregistered(seen))?;
-    // While its process lasts, only a heartbeat after the close has the final offset.
+    // Elect once the master has exited, or has sent a heartbeat since it closed those connections. An earlier heartbeat
+    // may lack its final offset.
     let reason = if seen.has_exited(master) || Some(seen.newest(master)?.age) < closed_for {
         ElectionReason::Disconnected
     } else {
-        // A broker stops its heartbeats after it has stopped taking sends.
+        // Otherwise wait for a short silence, since a broker stops its heartbeats only after it has stopped accepting
+        // sends.
         check_silence(seen, master, Some(memory), seen.responsive_within(master)).ok()?;
         ElectionReason::TimedOut
     };

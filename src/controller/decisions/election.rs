@@ -10,7 +10,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use storage::controller::{ControlledGroup, Election, ElectionReason, GroupChange, GroupNotes, GroupPhase};
 
-/// Stopped brokers may hold epochs that rebuilt state lacks, so its first election skips this many.
+/// The first election after a group's state is rebuilt skips this many master epochs, because stopped brokers may hold
+/// epochs that the state lacks.
 pub(super) const MASTER_EPOCH_MARGIN: i32 = 1_000;
 
 /// A group's next state, and its description for the history.
@@ -40,7 +41,8 @@ pub(in crate::controller) fn hold(seen: &Observed<'_>, occasion: Occasion) -> Re
     Ok(elect(seen, id, reason, matches!(occasion, Occasion::Fenced { .. })))
 }
 
-/// Makes `id` the master in the next epoch. If it `has_whole_log`, its last heartbeat may still say otherwise.
+/// Makes `id` the master in the next epoch. `has_whole_log` says that the winner is known to have the master's whole
+/// log, even if its last heartbeat shows less.
 fn elect(seen: &Observed<'_>, id: i64, reason: ElectionReason, has_whole_log: bool) -> Update {
     let before = &*seen.group;
     let group = ControlledGroup {
@@ -69,7 +71,8 @@ fn elect(seen: &Observed<'_>, id: i64, reason: ElectionReason, has_whole_log: bo
 /// drops the winner, and keeps acknowledging with that member.
 fn may_go_on_without(seen: &Observed<'_>, winner: i64) -> bool {
     let group = &*seen.group;
-    // A close does not rule that out: a broker also closes a connection on which its requests time out.
+    // A replica that has closed its connections may still be running, since a broker also closes a connection on which
+    // its requests time out.
     let is_unheard = |id: i64| id != winner && !seen.is_in_touch(id) && !seen.has_restarted(id);
     group.master.or(group.former_master).is_some_and(|master| {
         is_unheard(master)
@@ -87,7 +90,8 @@ pub(super) fn record_restart(seen: &Observed<'_>, id: i64) -> Option<Update> {
         return Some(Update { group, change: GroupChange::Restarted { id } });
     }
     let seen = seen.with_group(Arc::new(group));
-    // The heartbeats of the new process will replace those that show what the old one had confirmed.
+    // Drop the members that lack confirmed messages now. The evidence is in the heartbeats of the master's old process,
+    // which those of the new one will replace.
     let seen = &shortfall::drop_members(&seen).map_or(seen.clone(), |group| seen.with_group(Arc::new(group)));
     Some(
         hold(seen, Occasion::MasterRestarted)
@@ -102,7 +106,7 @@ pub(in crate::controller) fn without_winner<'a>(
 ) -> Option<Observed<'a>> {
     match update.map(|update| &update.change) {
         None => Some(seen.clone()),
-        // Until its restart is recorded, a master can still look alive.
+        // Include the master's restart, without which the master can still look alive.
         Some(GroupChange::MasterLost { id, reason: ElectionReason::Restarted, .. }) => {
             let mut group = (*seen.group).clone();
             group.notes.restarted.insert(*id);
@@ -132,7 +136,8 @@ fn lose_master(seen: &Observed<'_>, master: i64, reason: ElectionReason) -> Upda
 
 /// Starts an epoch without a master. Brokers ask for an election when they see it.
 pub(in crate::controller) fn without_master(group: &ControlledGroup) -> ControlledGroup {
-    // The next epoch of a restored group may have a running master, which could then not be adopted.
+    // A restored group keeps its epoch. The next one may already have a running master, which could then not be
+    // adopted.
     let is_restored = matches!(group.phase, GroupPhase::Restored { .. });
     ControlledGroup {
         master: None,

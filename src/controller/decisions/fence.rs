@@ -12,13 +12,15 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use storage::controller::{ControlledGroup, Fence, GroupChange, GroupPhase};
 
-/// Never assigned, and not -1, which a replication connection has before its handshake.
+/// The id of the member that no broker has. It is never assigned, and differs from the -1 that a replication connection
+/// has before its handshake.
 pub(super) const ABSENT_MEMBER: i64 = -2;
-/// For two heartbeats of the master, one of the winner, and pauses.
+/// The time that a fence allows for two heartbeats of the master, one of the winner, and pauses.
 const HEARTBEATS_ALLOWANCE: Duration = Duration::from_secs(10);
 const LIMIT_MIN: Duration = Duration::from_secs(20);
 const LIMIT_MAX: Duration = Duration::from_secs(300);
-/// Arrivals that are closer together may be one heartbeat at two nodes.
+/// Two arrivals count as separate heartbeats only if they are this far apart. Closer ones may be one heartbeat at two
+/// nodes.
 const HEARTBEATS_APART: Duration = Duration::from_millis(500);
 
 /// Returns the SyncStateSet that brokers are told.
@@ -26,8 +28,8 @@ pub(in crate::controller) fn told_set(group: &ControlledGroup) -> BTreeSet<i64> 
     group.sync_state_set.iter().copied().chain(group.notes.fence.map(|_| ABSENT_MEMBER)).collect()
 }
 
-/// Returns the winner of the switchover in progress. One whose master is gone no longer counts, since it may stay on
-/// record until an operator elects, as in a paused group.
+/// Returns the winner of the switchover in progress. A switchover whose master is gone no longer counts, since it may
+/// stay on record until an operator elects, as in a paused group.
 pub(in crate::controller) fn awaited_winner(seen: &Observed<'_>) -> Option<i64> {
     seen.group.notes.fence.filter(|_| !step_down::is_abandoned(seen)).map(|fence| fence.winner)
 }
@@ -53,7 +55,7 @@ pub(in crate::controller) fn start(
     Update { group, change: GroupChange::FenceStarted { id: winner } }
 }
 
-/// The new set epoch makes the master take the real set again.
+/// Lifts the fence, and raises the set epoch so that the master adopts the real set again.
 fn abort(group: &ControlledGroup, members: BTreeSet<i64>, why: &str) -> Update {
     let mut group = set::change(group.clone(), members);
     group.notes.fence = None;
@@ -63,10 +65,12 @@ fn abort(group: &ControlledGroup, members: BTreeSet<i64>, why: &str) -> Update {
     }
 }
 
-/// Draws the consequences of the current master's code 1001, which is refused in any case.
+/// Returns the update that follows from a fenced master's proposal (code 1001): an abort if it drops the winner, or
+/// else the fence's confirmation if it has the fence's set epoch. The proposal itself is always refused.
 pub(in crate::controller) fn proposed(group: &ControlledGroup, set: &SyncStateSet) -> Option<Update> {
     let (fence, master) = group.notes.fence.zip(group.master)?;
-    // A master that has not learned of the fence yet is one set epoch behind.
+    // A proposal without the winner aborts the switchover even if it is one set epoch behind, as it is when the master
+    // has not learned of the fence yet.
     if !set.members.contains(&fence.winner) && set.epoch >= group.set_epoch - 1 {
         let members =
             group.sync_state_set.iter().copied().filter(|id| *id == master || set.members.contains(id));
@@ -98,7 +102,8 @@ impl Progress {
     ) -> Option<Update> {
         let group = &*seen.group;
         let fence = group.notes.fence?;
-        // The stored time outlasts leaders, and this leader's own bounds a wrong clock.
+        // The fence's age is the greater of two measures. The stored start time survives a change of leader, and this
+        // leader's own timer ends the fence even if a wall clock is wrong.
         let age = Duration::from_millis(unix_ms.saturating_sub(fence.started_unix_ms))
             .max(now.saturating_sub(*self.since.get_or_insert(now)));
         let why = if let Some(why) = obstacle(seen, fence.winner) {
@@ -117,7 +122,7 @@ impl Progress {
         };
         match group.master {
             Some(_) => Some(abort(group, group.sync_state_set.clone(), why)),
-            // The state stays until somebody can have the role.
+            // Only an election aborts a step-down, so the step-down lasts until some replica can win.
             None => election::hold(seen, Occasion::Aborted(memory)).ok(),
         }
     }
@@ -149,7 +154,8 @@ fn obstacle(seen: &Observed<'_>, winner: i64) -> Option<&'static str> {
     .then_some("the group changed")
 }
 
-/// Elects the winner, unless there is an objection. `reached` is its offset, if it was asked for that.
+/// Elects the winner, unless there is an objection. `reached` is the offset that the winner reported, if the node asked
+/// it directly.
 pub(in crate::controller) fn finish(
     seen: &Observed<'_>,
     target: Target,

@@ -15,10 +15,10 @@ use storage::{Position, RouteInfo};
 const REPORTED_FOR_MS: u64 = 3_600_000;
 /// A master that does not answer is asked again for this long, and after that only when it has changed.
 const RETRIED_FOR_MS: u64 = 60_000;
-/// A broker creates these again when their consumers connect.
+/// Topics with this prefix are never reported, because a broker creates them again when their consumers connect.
 pub(super) const RETRY_PREFIX: &str = "%RETRY%";
 
-/// Both by broker name.
+/// What this node knows of each group's topics before and after an election. Both maps are keyed by broker name.
 #[derive(Debug, Default)]
 pub(in crate::controller) struct HiddenTopics {
     former: BTreeMap<Name, Former>,
@@ -31,7 +31,7 @@ struct Watch {
     elected: Option<Decided>,
     /// The group's former topics that the master has not listed yet.
     awaited: Topics,
-    /// Those of them that it is known to lack.
+    /// The awaited topics that the master is known to lack.
     hidden: BTreeSet<Name>,
     /// The group's version when its master was last asked.
     asked_at: Option<Position>,
@@ -111,10 +111,12 @@ impl HiddenTopics {
                     .is_some_and(|own| topic.is_served_by(own.read_queues, own.mapping.map(|it| it.epoch)))
             });
         } else if !has_master_registered(table, broker) {
-            // A starting broker is elected before it opens its port.
+            // A missing answer means nothing until the master has registered, because a starting broker is elected
+            // before it opens its port.
             return false;
         }
-        // Without an answer, only the routes tell, once they have followed the master's registrations.
+        // Without an answer, an awaited topic counts as hidden only if the routes lack it too. By now they have
+        // followed the master's registration.
         let is_routed = |name: &Name, topic: &Topic| {
             Topic::routed(table, broker, name)
                 .is_some_and(|own| topic.is_served_by(own.queues.read.into(), own.mapping))

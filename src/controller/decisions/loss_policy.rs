@@ -15,9 +15,10 @@ use storage::controller::ControlledGroup;
 use storage::{Position, RouteInfo};
 use tokio::time::Instant;
 
-/// The setting can be changed in a running broker.
+/// How long the replicas' answers are valid. They expire because the setting can be changed in a running broker.
 const ANSWERS_HOLD_FOR: Duration = Duration::from_secs(10);
-/// A member that was starting or unreachable may answer next time.
+/// How long the answers are valid if a replica gave none. A member that was starting or unreachable may answer next
+/// time.
 const SILENCE_HOLDS_FOR: Duration = Duration::from_secs(2);
 /// How often a group that does not change is asked in advance.
 const REFRESH_EVERY: Duration = Duration::from_secs(300);
@@ -28,7 +29,7 @@ const RETRY_MIN: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(in crate::controller) struct Question {
     broker: Name,
-    /// Their addresses, by id.
+    /// The addresses of the replicas to ask, by id.
     pub(in crate::controller) replicas: BTreeMap<i64, Name>,
 }
 
@@ -61,7 +62,7 @@ struct Needed {
 
 #[derive(Debug, Clone, Copy)]
 struct Advance {
-    /// The group's, which a member's arrival or restart changes.
+    /// The group's version at the time of the question. A member's arrival or restart changes it.
     version: Position,
     at: Instant,
     repeat_after: Duration,

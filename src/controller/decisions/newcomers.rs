@@ -13,7 +13,8 @@ use storage::command::Name;
 use storage::controller::GroupPhase;
 use storage::deliberate_bug::Bug;
 
-/// A rise makes the master's proposals fail until its next poll, so it waits for a replica that only reconnects.
+/// How long a replica must be gone before the set epoch rises. A rise makes the master's proposals fail until its next
+/// poll, so a replica that only reconnects should not cause one.
 const GRACE: Duration = Duration::from_secs(5);
 
 /// The state of one leader's term.
@@ -28,7 +29,7 @@ pub(in crate::controller) struct Newcomers {
 struct LastChance {
     set_epoch: i32,
     at: Duration,
-    /// It was alive at the last pass, so it may have lived into an epoch that began before this one.
+    /// The replica was alive at the last pass, so it may have lived into a set epoch that has begun since.
     was_alive: bool,
 }
 
@@ -45,7 +46,8 @@ impl Newcomers {
         let group = &*seen.group;
         let last_chances = self.last_chances.entry(seen.broker.clone()).or_default();
         last_chances.retain(|id, _| group.replicas.contains_key(id));
-        // While the master is unheard, a replica may come and go unheard too.
+        // While the master is unheard, assume that it may be proposing any replica, since a replica may then come and
+        // go unheard too.
         let hears_master = group.master.is_some_and(|master| seen.is_responsive(master));
         let mut is_due = false;
         for id in group.replicas.keys() {

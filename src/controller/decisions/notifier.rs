@@ -19,7 +19,7 @@ const LOG_TARGET: &str = "raft_namesrv::controller::notifier";
 
 /// How long the brokers of one stage may delay the next.
 const STAGE_WAIT: Duration = Duration::from_millis(500);
-/// The same for slaves that are told before the winner.
+/// Replaces `STAGE_WAIT` for slaves that are told before the winner.
 const EARLY_STAGE_WAIT: Duration = Duration::from_secs(2);
 /// How long the port of a deposed master gets to show that its process has ended.
 const REFUSAL_WAIT: Duration = Duration::from_millis(250);
@@ -80,7 +80,8 @@ impl Notifier {
         now: Duration,
     ) -> Vec<(Name, RemotingCommand)> {
         let group = &*seen.group;
-        // A master that has restarted meanwhile would resume the old epoch, perhaps with a shorter log.
+        // Send nothing if the epoch has changed since `seen`. A master that has restarted meanwhile would resume the
+        // old epoch, perhaps with a shorter log.
         if current.controlled_group(seen.broker).master_epoch != group.master_epoch {
             return Vec::new();
         }
@@ -106,7 +107,8 @@ impl Notifier {
             }
             let schedule =
                 announcement.sent.entry(id).or_insert(Schedule { first: now, next: now, delay: REPEAT_MIN });
-            // It may never show the epoch, and its own polls make up for a lost notice.
+            // Stop after two notices if the replica has registered since the election. It may never show the epoch, and
+            // its own polls make up for a lost notice.
             let is_done = schedule.delay >= REPORT_AT && seen.has_registered_role(id);
             if now >= schedule.next && !is_done {
                 if schedule.delay == REPORT_AT && !seen.has_taken_role(id) {
@@ -151,7 +153,8 @@ fn uninformed(seen: &Observed<'_>, are_slaves_early: bool) -> Vec<(Stage, i64)> 
             _ => Stage::Slaves,
         };
         let shown = seen.shown_epoch(*id);
-        // A slave that has never had a role is starting, and gets one in the reply to its own request.
+        // A slave that has never had a role gets no notice. It is starting, and learns its role from the reply to its
+        // own request.
         let is_starting = matches!(stage, Stage::EarlySlaves | Stage::Slaves) && shown <= 0;
         (shown < group.master_epoch && !is_starting && seen.is_alive(*id)).then_some((stage, *id))
     };

@@ -38,7 +38,7 @@ pub(in crate::controller) struct Observed<'a> {
     in_service: Duration,
     /// See [`Survey::is_partial`].
     pub(in crate::controller) is_partial: bool,
-    /// The master's, as far as this node knows.
+    /// The role that the recorded master has registered with, as far as this node knows.
     pub(in crate::controller) claim: Option<Claim>,
     /// The former masters that have only just returned to the set.
     pub(in crate::controller) readmitted: BTreeSet<i64>,
@@ -54,7 +54,7 @@ pub(in crate::controller) enum LossPolicy {
     Unknown,
     /// A surviving replica has said `allAckInSyncStateSet=true`.
     Wait,
-    /// None has, perhaps because none has ever answered.
+    /// No surviving replica has said so, perhaps because none has ever answered.
     Elect,
 }
 
@@ -88,8 +88,8 @@ impl<'a> Observed<'a> {
         !group.is_absent() && group.cluster != *cluster && group.master_address() != Some(address)
     }
 
-    /// Returns whether a broker that claims to be the master runs outside controller mode. A deposed master makes
-    /// that claim too, but it sends heartbeats.
+    /// Returns whether a broker that registers as the master runs outside controller mode. A deposed master can
+    /// register as the master too, but it sends heartbeats.
     pub(in crate::controller) fn is_plain_claimant(&self, address: &Name) -> bool {
         let group = &*self.group;
         let mut ids = group.replicas.keys().copied().filter(|id| group.address(*id) == Some(address));
@@ -176,10 +176,12 @@ impl<'a> Observed<'a> {
     /// Returns the replicas that could take over right now.
     pub(in crate::controller) fn candidates(&self) -> Vec<Candidate> {
         let candidate = |id: &i64| {
-            // A node that was paused reads old heartbeats last, so the newest is not always the best.
+            // Use the heartbeat with the highest epoch and offset, not the newest, because a node that was paused reads
+            // old heartbeats last.
             let fresh = self.sightings_of(*id).filter(|sighting| is_running(sighting));
             let best = fresh.map(|sighting| &sighting.heartbeat).max_by_key(|h| (h.epoch, h.max_offset))?;
-            // After a restart, the best may be that of the earlier process.
+            // For a restarted replica, use the shortest log that it may have, because the best heartbeat may come from
+            // its earlier process.
             let best = if self.has_restarted(*id) { self.assured_log(*id)? } else { best };
             Some(Candidate {
                 id: *id,
@@ -227,7 +229,8 @@ impl<'a> Observed<'a> {
         self.has_registered_role(id)
             || match self.claim.filter(|_| self.group.master == Some(id)) {
                 Some(claim) => claim == Claim::Master,
-                // If no replica is in the routes, the brokers may use other nameservers.
+                // Without any evidence, assume success only if no replica is in the routes. The group may then be
+                // registering with other nameservers.
                 None => self.registrations().next().is_none(),
             }
     }
@@ -236,7 +239,8 @@ impl<'a> Observed<'a> {
     pub(super) fn has_registered_role(&self, id: i64) -> bool {
         let Some(live) = self.registration(id) else { return false };
         let (epoch, at) = (registered_epoch(live), live.incarnation.index);
-        // The winner may have registered as a slave between the decision and its promotion.
+        // A registration from before the winner's promotion to id 0 does not count. The winner may have sent it as a
+        // slave, between the decision and the promotion.
         let is_promoted = live.id == MASTER_ID && at < self.table.master_since(self.broker);
         epoch >= self.group.master_epoch
             || match self.group.notes.elected {
@@ -268,7 +272,8 @@ impl<'a> Observed<'a> {
     /// Returns a replica's epoch that only a later election of this controller can have given.
     pub(in crate::controller) fn epoch_ahead(&self) -> Option<i32> {
         let group = &*self.group;
-        // In any other group, brokers may hold epochs from another controller.
+        // Only an active group without an adopted epoch qualifies. In any other, brokers may hold epochs from another
+        // controller.
         let is_ours = group.phase == GroupPhase::Active && group.notes.adopted_epoch.is_none();
         let shown = group.replicas.keys().flat_map(|id| self.sightings_of(*id)).map(|s| s.heartbeat.epoch);
         shown.max().filter(|epoch| is_ours && *epoch > group.master_epoch)
@@ -278,7 +283,8 @@ impl<'a> Observed<'a> {
     /// could then produce a second master for an epoch, or discard acknowledged messages.
     pub(in crate::controller) fn is_outdated(&self) -> bool {
         let group = &*self.group;
-        // A store accepts an epoch that equals its last one, and an election may be committed during a survey.
+        // A heartbeat may be one epoch ahead without making the group outdated: a broker's store accepts an epoch that
+        // equals its last one, and an election may be committed during a survey.
         let is_beyond_next = |epoch: i32| epoch > group.master_epoch.saturating_add(1);
         match group.phase {
             GroupPhase::Restored { .. } => true,

@@ -1,8 +1,10 @@
-//! Former masters whose sends may still wait. A master keeps them for `slaveTimeout` after it has stepped down, and
-//! cuts its log meanwhile. If it won again, it would be alone in its set, and acknowledge them all.
+//! Keeps a former master from winning until `SENDS_WAIT` after its return to the set. A master keeps its pending sends
+//! for `slaveTimeout` after it has stepped down, and cuts its log meanwhile. If it won again that soon, it would be
+//! alone in its set, and would acknowledge sends whose messages it has cut.
 //!
-//! Only its return to the set proves that it has stepped down. Every node notes when it first sees that, which is never
-//! too early. So the wait needs neither the history nor a wall clock, and a new leader does not begin it again.
+//! The wait counts from the return to the set, because nothing else proves that the master has stepped down. Every node
+//! notes when it first sees that return, which is never too early. So the wait needs neither the history nor a wall
+//! clock, and a new leader does not restart it.
 
 use super::election::next_epoch;
 use super::objection::SENDS_WAIT;
@@ -12,7 +14,7 @@ use storage::command::Name;
 use storage::controller::ControlledGroup;
 use tokio::time::Instant;
 
-/// By broker name.
+/// The former masters that this node is holding back, by broker name.
 #[derive(Debug, Default)]
 pub(in crate::controller) struct Readmissions(BTreeMap<Name, Group>);
 
@@ -39,7 +41,8 @@ impl Readmissions {
             return BTreeSet::new();
         }
         let known = self.0.entry(broker.clone()).or_default();
-        // A request may have read the tables before another.
+        // Ignore a state that is older than the last one seen. Concurrent requests can get here in a different order
+        // than they read the tables.
         if group.version >= known.version {
             known.advance(group, now);
         }
@@ -56,14 +59,15 @@ impl Readmissions {
 impl Group {
     fn advance(&mut self, group: &ControlledGroup, now: Instant) {
         if group.master_epoch != self.master_epoch {
-            // `former_master` covers one epoch that this node has missed. In more, anyone may have been the master.
+            // In a new epoch, hold back the previous masters. `former_master` covers one epoch that this node has
+            // missed. If the node has missed more, hold back every replica, since any may have been the master.
             let is_unknown =
                 group.former_master.is_some() && group.master_epoch > self.next_epoch.saturating_add(1);
             let was_master =
                 |id: &&i64| is_unknown || [self.master, group.former_master].contains(&Some(**id));
             self.former.extend(group.replicas.keys().filter(was_master).map(|id| (*id, None)));
         }
-        // The last master has followed nobody since, so it has cut nothing.
+        // The latest master is not held back. It has followed no other master since, so it has not cut its log.
         let last = group.master.or(group.former_master);
         self.former.retain(|id, _| Some(*id) != last && group.replicas.contains_key(id));
         for (_, since) in self.former.iter_mut().filter(|(id, _)| group.sync_state_set.contains(id)) {

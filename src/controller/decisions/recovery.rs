@@ -11,7 +11,8 @@ use storage::command::{MASTER_ID, Name};
 use storage::controller::{ControlledGroup, GroupChange, GroupNotes, GroupPhase, Replica};
 use storage::limits::NAME_BYTES_MAX;
 
-// Brokers that are down may know ids and epochs that nobody shows. Rebuilt state skips well past them.
+// Rebuilt state skips this many ids and set epochs, because brokers that are down may hold some that no running broker
+// shows.
 const ID_MARGIN: i64 = 100;
 const SET_EPOCH_MARGIN: i32 = 1_000_000;
 /// The start of 2026, in seconds since the Unix epoch.
@@ -48,7 +49,8 @@ pub(in crate::controller) fn import(
              source is the controller of these brokers"
         ));
     }
-    // Under a mistyped cluster name, all slaves would be strangers.
+    // The source must name the cluster that the master is in. Under a mistyped name, all slaves would count as brokers
+    // of another cluster.
     if let Some(cluster) = group.master_address().and_then(|address| seen.cluster_at(address))
         && cluster != group.cluster
     {
@@ -70,22 +72,26 @@ pub(in crate::controller) fn import(
             group.master_epoch
         ));
     }
-    // An active group may have gained replicas here, which the source lacks.
+    // An active group with the source's epochs keeps its own state, because it may have gained replicas here that the
+    // source lacks.
     let has_same_epochs = (before.master_epoch, before.set_epoch) == (group.master_epoch, group.set_epoch);
     if before.phase == GroupPhase::Active && has_same_epochs {
-        // An unheard master may have gone back to the source.
+        // If the master is unheard, the group returns to `Imported`, because the master may have gone back to the
+        // source.
         let is_unheard = before.master.is_some_and(|id| !seen.is_alive(id));
         let phase = if is_unheard { GroupPhase::Imported } else { GroupPhase::Active };
         group = ControlledGroup { cluster: group.cluster, phase, ..before.clone() };
     }
     if before.phase == GroupPhase::Imported && has_same_epochs {
-        // The runbook repeats an import, and those replicas must survive that too.
+        // A repeated import keeps the replicas that got their ids here, since the source lacks them. The runbook calls
+        // for such a repetition.
         for (id, replica) in before.replicas.iter().filter(|(_, replica)| !replica.check_code.is_empty()) {
             group.replicas.entry(*id).or_insert_with(|| replica.clone());
         }
     }
     if before.phase == GroupPhase::Imported {
-        // The source knows nothing of restarts. It answers for its own master, though.
+        // Keep the restarts recorded here for the members of the imported set, since the source does not track
+        // restarts. The master is exempt, because the source has chosen it.
         let restarted = before.notes.restarted.intersection(&group.sync_state_set);
         group.notes.restarted = restarted.copied().filter(|id| Some(*id) != group.master).collect();
     }
@@ -148,17 +154,18 @@ pub(super) fn confirm_import(seen: &Observed<'_>) -> Option<Update> {
 
 /// Adopts the broker that acts as the master of an outdated group, if nothing contradicts it.
 pub(in crate::controller) fn adopt_master(seen: &Observed<'_>, unix_ms: u64) -> Option<Update> {
-    // Only an operator can tell whether another controller is still in charge.
+    // Never adopt the master of a new group. Only an operator can tell whether another controller is still in charge.
     if seen.group.phase == GroupPhase::New {
         return None;
     }
-    // A newer master may not have reached the nodes yet.
+    // Adopt only once a node has been in service for a heartbeat timeout. Until then, a newer master may not have
+    // reached the nodes.
     keep_running_master(seen, unix_ms)
         .filter(|update| update.group.master.is_some_and(|id| seen.has_waited_for(id)))
 }
 
-/// Records the registered, running master with its own epoch: a new one can make 5.3.3 slaves cut their logs.
-/// Brokers cannot confirm a SyncStateSet, so it restarts with the master alone.
+/// Records the registered, running master under the epoch that it already has, because a new epoch can make 5.3.3
+/// slaves cut their logs. The SyncStateSet restarts with the master alone, because brokers do not report it.
 fn keep_running_master(seen: &Observed<'_>, unix_ms: u64) -> Option<Update> {
     let since = if let GroupPhase::Restored { revision } = seen.group.phase { revision } else { 0 };
     let (address, live) =
@@ -166,13 +173,15 @@ fn keep_running_master(seen: &Observed<'_>, unix_ms: u64) -> Option<Update> {
     let heartbeats = seen.running_sightings().map(|sighting| &sighting.heartbeat);
     let heartbeat = heartbeats.filter(|h| h.address == *address).max_by_key(|h| h.epoch)?;
     let id = heartbeat.id;
-    // These phases ignore a registration that contradicts them, so this broker may have become a slave since.
+    // In an active or imported group, adopt only a broker that has registered with a later epoch. The tables of such a
+    // group ignore a registration that contradicts its state, so any other broker may have become a slave since.
     if matches!(seen.group.phase, GroupPhase::Active | GroupPhase::Imported)
         && registered_epoch(live) <= seen.group.master_epoch
     {
         return None;
     }
-    // Each is a lower bound. Heartbeats can miss the epochs of an idle group.
+    // Take the highest of the three epochs, because each is only a lower bound. Heartbeats, for example, can miss the
+    // epochs of an idle group.
     let recorded = if seen.group.master == Some(id) { seen.group.master_epoch } else { 0 };
     let master_epoch = registered_epoch(live).max(heartbeat.epoch).max(recorded);
     if master_epoch < seen.highest_shown_epoch().max(1) {
@@ -212,12 +221,13 @@ pub(in crate::controller) fn force_election(
 }
 
 /// Adds the newcomers that an adopted master proposes, if the adoption missed them because no node heard them then.
-/// A running broker never repeats its code 1003, so nothing else would.
+/// Nothing else would add them, since a running broker never repeats its code 1003.
 pub(in crate::controller) fn with_missed_replicas<'a>(
     seen: &Observed<'a>,
     proposed: &BTreeSet<i64>,
 ) -> Observed<'a> {
-    // In any other group, an unknown replica is one that an operator has removed.
+    // Only a group with an adopted master gains replicas this way. In any other, an unknown replica is one that an
+    // operator has removed.
     if seen.group.notes.adopted_epoch.is_none() {
         return seen.clone();
     }

@@ -1,4 +1,5 @@
-//! Whether a master may be replaced. The losers of an election truncate their logs, so it needs evidence.
+//! Whether a master may be replaced. That takes evidence that it is gone, because the losers of an election truncate
+//! their logs.
 
 use super::observed::{Observed, Presence, RETURNS_WITHIN};
 use super::step_down;
@@ -27,13 +28,13 @@ pub(in crate::controller) struct Memory {
 /// Why a master stays.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::controller) enum ReplacementObjection {
-    /// A node hears it, or it has not had time to reach one.
+    /// A node hears the master, or the master has not had time to reach one.
     Alive,
-    /// A node that is missing now, or has restarted, may have heard it.
+    /// A node that is missing now, or has restarted, may have heard the master.
     MayHaveBeenHeard,
     /// No other replica stayed in contact, so the fault may be the network's or the nodes'.
     NoWitness,
-    /// If it is still running, it may not have had the time to reconnect.
+    /// The master may still be running, and may not have had time to reconnect.
     MayReturn,
     /// Most masters fell silent together.
     MassSilence,
@@ -41,8 +42,8 @@ pub(in crate::controller) enum ReplacementObjection {
     LeftToLeader,
 }
 
-/// Returns the reason to elect another master. One that has stepped down is protected alike, since it has messages that
-/// the others lack. Only the leader's watchdog has a `memory`.
+/// Returns the reason to elect another master. A master that has stepped down gets the same protection, since it has
+/// messages that the others lack. Only the leader's watchdog has a `memory`.
 pub(in crate::controller) fn may_replace(
     seen: &Observed<'_>,
     memory: Option<Memory>,
@@ -65,7 +66,8 @@ fn check_disconnect(
     memory: Option<Memory>,
 ) -> Result<(), ReplacementObjection> {
     if seen.is_partial {
-        // The missing node may have heard the master well after it closed its other connections.
+        // If a node is missing from the survey, the master stays when the leader remembers a clearly later heartbeat
+        // than the survey shows. The missing node may have heard the master well after its other connections closed.
         let unheard_for = memory.ok_or(ReplacementObjection::LeftToLeader)?.unheard_for;
         if unheard_for + seen.timeout(master) / 4 < seen.silence(master) {
             return Err(ReplacementObjection::MayHaveBeenHeard);
@@ -86,13 +88,15 @@ pub(super) fn check_silence(
     let Some(Memory { unheard_for, leading_for, since_mass_silence }) = memory else {
         return check_witness(seen, master, timeout, |_| true).and(Err(ReplacementObjection::LeftToLeader));
     };
-    // Before this term, the missing node may have been the only one to hear the master.
+    // If a node is missing from the survey, count only the silence within this term. Before the term, that node may
+    // have been the only one to hear the master.
     let silent_for = if seen.is_partial { unheard_for.min(leading_for) } else { unheard_for };
     if silent_for < timeout {
         return Err(ReplacementObjection::MayHaveBeenHeard);
     }
     check_witness(seen, master, timeout, |_| true)?;
-    // Masters also return one after another, so the last ones get another timeout.
+    // During a mass silence and for one timeout after it, a master gets `MASS_SILENCE_TIMEOUTS` times its timeout. The
+    // protection outlasts the mass silence because masters return one after another.
     if since_mass_silence.is_some_and(|since| since < timeout) && silent_for < timeout * MASS_SILENCE_TIMEOUTS
     {
         return Err(ReplacementObjection::MassSilence);
@@ -100,7 +104,8 @@ pub(super) fn check_silence(
     Ok(())
 }
 
-/// Checks that another replica has been heard throughout `duration`, on time lately, and recently enough.
+/// Checks for a witness that the network works: another replica that has been heard throughout `duration`, on time
+/// lately, and recently enough.
 fn check_witness(
     seen: &Observed<'_>,
     master: i64,

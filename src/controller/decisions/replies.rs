@@ -143,7 +143,8 @@ pub(in crate::controller) fn metadata(
 /// Builds the oneway notice (code 1008) that tells a broker who its master is.
 pub(super) fn role_notice(group: &ControlledGroup) -> RemotingCommand {
     let Reply { ext, body, .. } = match step_down::leaver(group).and_then(|id| group.address(id)) {
-        // A slave does not dial this address, but that in the reply to its registration.
+        // During a step-down, name the absent member as the master, at the former master's own address. That is
+        // harmless, since a slave dials the address in the reply to its registration instead.
         Some(own) => naming(with_set(group), group, ABSENT_MEMBER, own),
         None => with_master(with_set(group), group),
     };

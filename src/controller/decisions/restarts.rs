@@ -1,5 +1,5 @@
-//! Members of the SyncStateSet that have restarted. Being in sync is a fact about a process: the next one may lack
-//! the log, or its tail.
+//! Decides whether a member of the SyncStateSet may win after a restart. Being in sync holds only for one process: the
+//! next one may lack the log, or its tail.
 
 use super::observed::{LossPolicy, Observed};
 use crate::liveness::Heartbeat;
@@ -12,9 +12,9 @@ pub(super) const WAIT_TIMEOUTS: u32 = 6;
 /// Why a restarted member may lack acknowledged messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::controller) enum Doubt {
-    /// This replica has not returned.
+    /// The replica with this id has not returned, so the two logs cannot be compared.
     Missing(i64),
-    /// This replica has more.
+    /// The replica with this id has a longer log.
     LongerLog(i64),
 }
 
@@ -25,7 +25,8 @@ pub(super) fn is_news(seen: &Observed<'_>, id: i64) -> bool {
         matches!(group.phase, GroupPhase::Active | GroupPhase::Imported) || group.master == Some(id);
     let has_copy_to_lose = group.sync_state_set.contains(&id) && group.replicas.len() > 1;
     is_watched && has_copy_to_lose && !seen.is_outdated() && !seen.has_restarted(id)
-        // No broker starts that fast, so the request was delayed.
+        // A replica that has missed no heartbeat has not restarted. No broker starts that fast, so the request was
+        // delayed.
         && !seen.has_current_offset(id)
         && !Bug::RestartIsTrusted.is_on()
 }
@@ -44,9 +45,11 @@ pub(super) fn caught_up(seen: &Observed<'_>) -> Option<i64> {
     seen.group.notes.restarted.iter().copied().find(|id| offset(*id) >= Some(target))
 }
 
-/// Returns whether a starting replica may become a slave. Its master may be restarting too, with a shorter log.
+/// Returns whether a starting replica may become a slave. A restarted member may do so only if the master is
+/// responsive, because the master may be restarting too, with a shorter log.
 pub(super) fn may_follow(seen: &Observed<'_>, id: i64) -> bool {
-    // An imported master is not heard yet, and may need this slave to acknowledge.
+    // A slave may always follow an imported master, which no node hears yet, and which may need the slave in order to
+    // acknowledge.
     seen.group.phase == GroupPhase::Imported
         || !seen.has_restarted(id)
         || seen.group.master.is_some_and(|master| seen.is_responsive(master))
@@ -64,8 +67,8 @@ pub(in crate::controller) fn hold(seen: &Observed<'_>, id: i64) -> Option<Doubt>
     })
 }
 
-/// Returns whether only replicas that may not win have more than this one. A group that has not asked to wait gives up
-/// the ends of their logs, but not the whole of them.
+/// Returns whether some replicas have longer logs than this one, and all of them are excluded. A group whose loss
+/// policy is `Elect` then gives up the ends of those logs, unless it is paused or this replica's log is empty.
 pub(super) fn only_excluded_have_more(seen: &Observed<'_>, id: i64) -> bool {
     let longer = doubts(seen, id).into_iter().filter_map(|doubt| match doubt {
         Doubt::LongerLog(other) => Some(seen.is_excluded(other)),
@@ -85,22 +88,26 @@ pub(in crate::controller) fn is_unclean(seen: &Observed<'_>, id: i64) -> bool {
         })
 }
 
-/// Returns the longer logs, the longest first, and then the missing replicas.
+/// Returns why a restarted member may lack messages: the replicas with longer logs, the longest first, and then the
+/// missing replicas.
 fn doubts(seen: &Observed<'_>, id: i64) -> Vec<Doubt> {
     let group = &*seen.group;
-    // A switchover compares the winner with the running master.
+    // Compare the logs only if no master is alive. Otherwise the election is a switchover, which compares the winner
+    // with the master.
     let is_compared = seen.has_restarted(id) && group.master.is_none_or(|master| !seen.is_alive(master));
     let Some(own) = seen.assured_log(id).filter(|_| is_compared).map(|log| log.max_offset) else {
         return Vec::new();
     };
     let is_member = |other: i64| group.sync_state_set.contains(&other);
-    // An outsider matters if no other member can vouch for the log, or if there is no log at all.
+    // Compare with the other members. Replicas outside the set count too if no other member can vouch for this
+    // replica's log, or if that log is empty.
     let others = group.replicas.keys().copied().filter(|other| {
         *other != id
             && (is_member(*other)
                 || (group.sync_state_set.len() == 1 || own <= 0) && !is_replaced(seen, *other))
     });
-    // A longer log of an earlier master may be an unacknowledged tail.
+    // Outside the set, a longer log from an earlier epoch counts only if this replica's log may have shrunk. Otherwise
+    // the excess may be an earlier master's unacknowledged tail.
     let counts = |h: &&Heartbeat| {
         h.max_offset > own && (is_member(h.id) || h.epoch >= last_epoch(group) || may_have_shrunk(seen, id))
     };

@@ -56,7 +56,7 @@ impl Decision {
     }
 }
 
-/// For `target`, see [`Occasion::Designated`].
+/// Decides the reply to a request, and the update that goes with it. For `target`, see [`Occasion::Designated`].
 pub(in crate::controller) fn decide(
     seen: &Observed<'_>,
     request: &GroupRequest,
@@ -117,7 +117,8 @@ fn apply_id(seen: &Observed<'_>, cluster: &Name, id: i64, check_code: &Name) -> 
     let invalid = |remark: String| Reply::refused(result::CONTROLLER_BROKER_ID_INVALID, remark);
     let taken = || invalid(format!("Fail to apply brokerId: {id} in broker-set: {broker}")).into();
     if let Some(holder) = seen.group.replicas.get(&id) {
-        // An imported replica has no check code, and nobody may claim its id with an empty one.
+        // An id that is already assigned is granted again only for the same check code. An empty code never matches:
+        // imported replicas have one, so anybody could take their ids.
         let is_repeat = holder.check_code == *check_code && !check_code.is_empty();
         return if is_repeat { Reply::success().into() } else { taken() };
     }
@@ -130,7 +131,7 @@ fn apply_id(seen: &Observed<'_>, cluster: &Name, id: i64, check_code: &Name) -> 
     if id < 1 {
         return taken();
     }
-    // The id may belong to a broker that got it from another controller.
+    // An outdated group assigns no ids, since a broker may already have this one from another controller.
     if seen.is_outdated() {
         return Decision::refusing(invalid(OUTDATED.to_owned()), Refusal::UnknownIdentity);
     }
@@ -156,7 +157,8 @@ fn register(seen: &Observed<'_>, cluster: &Name, id: Option<i64>, address: &Name
     let mut group = (*seen.group).clone();
     let change = match group.replicas.get_mut(&id) {
         Some(replica) if replica.address == *address => None,
-        // This is a delayed request of an earlier process, or a copy of a store, which could be a second master.
+        // A living replica keeps its address. The request is a delayed one of an earlier process, or comes from a copy
+        // of the store, which could become a second master.
         Some(replica) if seen.is_alive(id) => {
             let remark = format!(
                 "replica {id} of {broker} is running at {}; if this broker's store is a copy, delete its file \
@@ -169,7 +171,8 @@ fn register(seen: &Observed<'_>, cluster: &Name, id: Option<i64>, address: &Name
             replica.address = address.clone();
             Some(GroupChange::AddressChanged { id, address: address.clone() })
         }
-        // It may have joined after the backup, and may be the only one with all messages.
+        // A restored group accepts an unknown replica, which may have joined after the backup, and may be the only one
+        // with all messages.
         None if id >= 1 && matches!(group.phase, GroupPhase::Restored { .. }) => {
             group.replicas.insert(id, Replica { address: address.clone(), check_code: Name::default() });
             group.last_id = group.last_id.max(id);
@@ -199,7 +202,8 @@ fn register(seen: &Observed<'_>, cluster: &Name, id: Option<i64>, address: &Name
     Decision { update, ..role_of_starter(&after, id).into() }
 }
 
-/// A starting broker takes whatever role it is told. If it is told of no master, it asks for an election.
+/// Builds the reply to a starting broker, which accepts whatever role it is told. So the reply names the master only if
+/// that is safe. A broker that is told of no master asks for an election.
 fn role_of_starter(seen: &Observed<'_>, id: i64) -> Reply {
     let reply = replies::with_set(&seen.group);
     let needs_new_epoch = seen.group.master == Some(id) && !seen.may_resume_epoch(id);
@@ -241,8 +245,8 @@ fn election_result(seen: &Observed<'_>, result: Result<Update, NoElection>) -> D
     }
 }
 
-/// A refusal here raises no set epoch, so something else must end the master's wait for its proposal.
-/// `docs/design/elections.md` lists what does.
+/// Checks a master's proposed set against the group's state. A refusal here does not raise the set epoch, so something
+/// else must end the master's wait for its proposal. `docs/design/elections.md` lists what does.
 fn check_set(seen: &Observed<'_>, master: i64, master_epoch: i32, set: &SyncStateSet) -> Result<(), Reply> {
     let group = &*seen.group;
     let failed = |remark: &'static str| Err(Reply::refused(result::CONTROLLER_ALTER_FAILED, remark));
@@ -253,7 +257,8 @@ fn check_set(seen: &Observed<'_>, master: i64, master_epoch: i32, set: &SyncStat
     if matches!(group.phase, GroupPhase::Restored { .. }) {
         return failed(OUTDATED);
     }
-    // The master has seen changes that we lack, so our set may name a replica that has fallen behind.
+    // Accept the current master's proposal if its set epoch is ahead of ours, even with the same members. The master
+    // has seen changes that we lack, so our set may name a replica that has fallen behind.
     let is_ahead = (group.master, group.master_epoch) == (Some(master), master_epoch)
         && set.epoch > group.set_epoch
         && set.epoch < i32::MAX;
@@ -280,13 +285,14 @@ fn check_set(seen: &Observed<'_>, master: i64, master_epoch: i32, set: &SyncStat
     Ok(())
 }
 
-/// Takes the proposed set without the members that are unfit. Even then the set epoch rises, or the master would keep
-/// waiting for those replicas, and stop acknowledging when one dies.
+/// Accepts the proposed set without its unfit members. The set epoch rises even if some are refused. Otherwise the
+/// master would keep waiting for those replicas, and would stop acknowledging when one dies.
 fn admit(seen: &Observed<'_>, set: &SyncStateSet, target: Option<Target>) -> Decision {
     let group = &*seen.group;
     let unknown: BTreeSet<i64> =
         set.members.iter().copied().filter(|id| !group.replicas.contains_key(id)).collect();
-    // If the master's set is newer than ours, a replica that we lack may be a member already.
+    // Refuse a dead newcomer only if the master has our set epoch. If its set is newer, a replica that our set lacks
+    // may be a member already.
     let is_dead = |id: &i64| set.epoch == group.set_epoch && !seen.is_alive(*id);
     let dead: BTreeSet<i64> =
         set.members.difference(&group.sync_state_set).copied().filter(is_dead).collect();
@@ -314,7 +320,7 @@ fn rejection(code: i32, why: &str) -> Reply {
 }
 
 fn alter_set(group: &ControlledGroup, set: &SyncStateSet) -> Decision {
-    // The master's set epoch may be ahead of ours.
+    // Count on from the master's set epoch, which may be ahead of ours.
     let group = set::change(ControlledGroup { set_epoch: set.epoch, ..group.clone() }, set.members.clone());
     let set_epoch = group.set_epoch;
     let reply = replies::with_set(&group).with("newSyncStateSetEpoch", &set_epoch.to_string());

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use storage::controller::ControlledGroup;
 
-/// Returns the group with these members, in the next set epoch. A master takes a set only with a higher epoch, so the
-/// same members make it take them again. The epoch stays at its maximum, where a failover must still work.
+/// Returns the group with these members, in the next set epoch. A master accepts a set only with a higher epoch, so a
+/// rise makes it accept even unchanged members again. The epoch saturates, because a failover must still work at the
+/// maximum.
 pub(super) fn change(mut group: ControlledGroup, members: BTreeSet<i64>) -> ControlledGroup {
     group.notes.restarted.retain(|id| members.contains(id));
     ControlledGroup { sync_state_set: members, set_epoch: group.set_epoch.saturating_add(1), ..group }

@@ -15,17 +15,18 @@ use storage::controller::ControlledGroup;
 /// Heartbeats that have been on time for this long are not a backlog from before the master's last one.
 const NEWER_BY: Duration = Duration::from_secs(3);
 
-/// How sure it is that a member lacks confirmed messages.
+/// How strong the evidence is that a member lacks confirmed messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::controller) enum Shortfall {
-    /// Its heartbeats are older than the master's.
+    /// The member's heartbeats are no newer than the master's.
     Unknown,
-    /// One arrived later, but may have been held up.
+    /// A heartbeat of the member arrived after the master's, but may have been delayed.
     Likely,
     Certain,
 }
 
-/// Returns `None` if the replica has all that the master is known to have confirmed, or is not a slave in the set.
+/// Returns a member's shortfall once the master is gone or has restarted. Returns `None` if the replica has all that
+/// the master is known to have confirmed, or is not a slave in the set.
 pub(in crate::controller) fn of(seen: &Observed<'_>, id: i64) -> Option<Shortfall> {
     let group = &*seen.group;
     let is_gone = |master: &i64| !seen.is_alive(*master) || seen.has_restarted(*master);
@@ -46,7 +47,8 @@ pub(super) fn is_unclean(seen: &Observed<'_>, id: i64) -> bool {
         return of(seen, id)
             .is_some_and(|it| it >= Shortfall::Likely || seen.loss_policy == LossPolicy::Elect);
     }
-    // As a slave, it reports as confirmed only what had been copied. But its log holds all that it has acknowledged.
+    // After a step-down, compare with the end of the former master's log, which holds all that it has acknowledged. As
+    // a slave, it reports as confirmed only what had been copied.
     if let Some(leaver) = step_down::leaver(group) {
         let longest = |id: i64| {
             let epoch = seen.newest(id)?.heartbeat.epoch;
@@ -54,14 +56,16 @@ pub(super) fn is_unclean(seen: &Observed<'_>, id: i64) -> bool {
         };
         return longest(id) < longest(leaver);
     }
-    // The last master may be back, so the order of the heartbeats proves nothing.
+    // Without a master, even an uncertain shortfall counts, provided that the replica's offset is current. The last
+    // master may be back, so the order of the heartbeats proves nothing.
     let last = group.former_master.filter(|last| *last != id && seen.has_current_offset(id));
     last.is_some_and(|last| measure(seen, id, last, last_epoch(group)).is_some())
 }
 
 /// Compares a replica's log with what `master` has confirmed in `epoch`.
 fn measure(seen: &Observed<'_>, id: i64, master: i64, epoch: i32) -> Option<Shortfall> {
-    // Another epoch's offset may belong to a tail that was cut since.
+    // Only the master's heartbeats of this epoch count. Another epoch's offset may belong to a tail that has been cut
+    // since.
     let current = seen.sightings_of(master).filter(|s| s.heartbeat.epoch == epoch);
     let (confirmed, age) = current.filter_map(|s| Some((s.heartbeat.confirmed?, s.age))).max()?;
     if seen.sightings_of(id).any(|s| s.heartbeat.max_offset >= confirmed) {
@@ -70,7 +74,7 @@ fn measure(seen: &Observed<'_>, id: i64, master: i64, epoch: i32) -> Option<Shor
     seen.sightings_of(id).map(|sighting| certainty(sighting, age.saturating_sub(sighting.age))).max()
 }
 
-/// `lead` is how much later than the master's this heartbeat arrived.
+/// Rates a member's heartbeat as evidence of a shortfall. `lead` is how much later it arrived than the master's.
 fn certainty(sighting: &Sighting, lead: Duration) -> Shortfall {
     let unbroken = sighting.steady.saturating_sub(sighting.idle).min(lead);
     let on_time =
@@ -86,8 +90,8 @@ fn certainty(sighting: &Sighting, lead: Duration) -> Shortfall {
     }
 }
 
-/// Returns the group as the master's own change of the set would have left it, if it waits and a member is
-/// certainly short.
+/// Returns the group without the members that are certainly short, as the master's own change of the set would have
+/// left it. Returns `None` if there are none, or if the loss policy is not `Wait`.
 pub(super) fn drop_members(seen: &Observed<'_>) -> Option<ControlledGroup> {
     let group = (seen.loss_policy == LossPolicy::Wait).then_some(&*seen.group)?;
     let mut members = group.sync_state_set.clone();

@@ -1,5 +1,6 @@
-//! Where a slave copies its log from. It takes that address from the reply to each of its registrations, and keeps
-//! dialing it. If a master returns there with a shorter log, the slave cuts its own before anyone has compared the two.
+//! The address from which a slave copies its log. A slave reads it from the reply to each of its registrations, and
+//! keeps dialing it. While a group has no master, its slaves are parked at an address where nothing listens. Otherwise,
+//! if the master returned with a shorter log, they would cut their own before anyone had compared the logs.
 
 use super::step_down;
 use std::collections::BTreeMap;
@@ -7,7 +8,8 @@ use storage::RouteInfo;
 use storage::command::{MASTER_ID, Name};
 use storage::controller::GroupPhase;
 
-/// Nothing can listen here. An empty address would not do: in a binary header, Java reads it as absent.
+/// The address for parked slaves, at which nothing can listen. An empty address would not do: in a binary header, Java
+/// reads it as absent.
 const NOWHERE: &str = "127.0.0.1:0";
 
 /// The replication address that each replica has last registered at this node, by broker name and the replica's address.
@@ -36,10 +38,11 @@ impl Sources {
             return None;
         }
         let Some(master) = group.master_address() else {
-            // The winner of a switchover is still copying from the former master.
+            // Park the slaves, except during a step-down, when the winner is still copying from the former master.
             return step_down::leaver(&group).is_none().then(|| NOWHERE.into());
         };
-        // A master that returns is elected before it registers, and a parked slave would not ask again for 30 s.
+        // While the routes have no master, return the recorded master's last known replication address. A master that
+        // returns is elected before it registers, and a parked slave would not ask again for 30 s.
         let is_routed = table.group(broker).is_some_and(|routed| routed.master().is_some());
         self.0.get(&(broker.clone(), master.clone())).filter(|_| !is_routed).cloned()
     }

@@ -6,7 +6,7 @@ use super::observed::{Observed, Presence, RETURNS_WITHIN, registered_epoch};
 use storage::command::MASTER_ID;
 use storage::controller::ControlledGroup;
 
-/// Returns the former master of a group in that state.
+/// Returns the former master that has been told to step down, if a step-down is in progress.
 pub(in crate::controller) fn leaver(group: &ControlledGroup) -> Option<i64> {
     group.former_master.filter(|_| group.master.is_none() && group.notes.fence.is_some())
 }

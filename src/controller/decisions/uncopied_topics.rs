@@ -13,7 +13,8 @@ use storage::{Position, RouteInfo};
 use tokio::time::Instant;
 
 const REPORTED_AFTER: Duration = Duration::from_secs(120);
-/// A slave copies the topics every 12 s, and can lose some then. So an earlier answer after a change proves nothing.
+/// How long a slave gets to copy a change. It copies the topics every 12 s, and can lose some then, so an earlier
+/// answer proves nothing.
 const COPIED_WITHIN: Duration = Duration::from_secs(30);
 /// How often a slave that had all topics is asked although nothing has changed.
 const RECHECKED_EVERY: Duration = Duration::from_secs(300);
@@ -22,14 +23,14 @@ const RECHECKED_EVERY: Duration = Duration::from_secs(300);
 #[derive(Debug, Default)]
 pub(in crate::controller) struct UncopiedTopics {
     groups: BTreeMap<Name, Group>,
-    /// That of the last tables.
+    /// The revision of the last tables that were examined.
     revision: u64,
 }
 
 #[derive(Debug)]
 struct Group {
     master_epoch: i32,
-    /// A slave's restart changes it too.
+    /// The group's version, which a slave's restart also changes.
     version: Position,
     /// The counter of the master's data version up to which changes are accounted for.
     counter: i64,
@@ -48,19 +49,20 @@ struct Slave {
 pub(in crate::controller) struct Findings {
     /// The routed topics that the slave did not list.
     missing: BTreeMap<Name, Lack>,
-    /// When the master last listed its own.
+    /// When the master last listed its own topics.
     judged_at: Option<Instant>,
-    /// Whether the master has any of them.
+    /// Whether the master has any of the missing topics.
     lacks_any: bool,
-    /// Those that the slave has lacked for long.
+    /// The topics that the slave has lacked for at least `REPORTED_AFTER`.
     pub(in crate::controller) reported: Vec<Name>,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Lack {
-    /// Absent if the master lacks the topic too. The routes can have topics that it no longer has.
+    /// Since when the slave has lacked the topic. Absent if the master lacks it too, as the routes can have topics that
+    /// the master no longer has.
     since: Option<Instant>,
-    /// A topic that is deleted and created again is a new one.
+    /// The topic's last deletion. A topic that is deleted and created again counts as a new one.
     deleted: Option<Position>,
 }
 
@@ -104,7 +106,8 @@ impl UncopiedTopics {
         due
     }
 
-    /// Each new consumer group raises its masters' data versions by one. That is no reason to ask.
+    /// Discounts new retry topics, so that they cause no question. Each new consumer group creates one, which raises
+    /// its masters' data versions by one.
     fn excuse_retry_topics(&mut self, table: &RouteInfo) {
         for record in table.audit_after(self.revision) {
             if let Event::TopicNew { topic, broker, .. } = &record.event
@@ -152,7 +155,8 @@ impl Question {
             .collect()
     }
 
-    /// Returns whether the master must say which of them it has. Its last answer holds until either side changes.
+    /// Returns whether the master must be asked which of the `missing` topics it has. Its last answer holds until the
+    /// master or the slave changes.
     pub(in crate::controller) fn needs_master(&self, missing: &[Name]) -> bool {
         let Findings { missing: judged, judged_at, .. } = &*self.before;
         missing.iter().any(|topic| *judged_at < Some(self.changed_at) || !judged.contains_key(topic))

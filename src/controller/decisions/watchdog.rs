@@ -20,12 +20,12 @@ pub(in crate::controller) type MasterTimes = BTreeMap<(Name, i32), Duration>;
 #[derive(Debug)]
 pub(in crate::controller) struct Watchdog {
     leading_since: Duration,
-    /// For each suspect master, by broker name and master epoch: the last time that a node heard it. That node
-    /// may be gone by the next pass.
+    /// When any node last heard each suspect master, by broker name and master epoch. The leader remembers this because
+    /// that node may be gone by the next pass.
     heard_at: MasterTimes,
     /// When each stopping master closed its clients' connections.
     pub(in crate::controller) closed_at: MasterTimes,
-    /// By broker name and set epoch.
+    /// The progress of each fence, by broker name and set epoch.
     fences: BTreeMap<(Name, i32), fence::Progress>,
     /// The last time that a pass found a mass silence.
     mass_silence_at: Option<Duration>,
@@ -84,7 +84,8 @@ impl Watchdog {
         let mut fences_before = std::mem::take(&mut self.fences);
         self.dead_masters.clear();
         self.held.clear();
-        // Masters time out one after another, so count them before the first one does.
+        // Detect a mass silence by counting fading masters, before the first one times out. Masters time out one after
+        // another, so counting timeouts would let the first ones be replaced.
         let fading = suspects.iter().filter(|seen| has_fading_master(seen)).count();
         if fading >= MASS_SILENCE_MIN && fading * 2 > pass.masters {
             self.mass_silence_at = Some(pass.now);

@@ -17,22 +17,24 @@ pub(in crate::controller) enum Occasion {
     MasterRestarted,
     /// The master is shutting down, and has stopped acknowledging.
     MasterStopping(ElectionReason),
-    /// An operator wants this replica, or the best other one. `target` is that at the time of the request.
+    /// An operator asks for the replica `wanted`, or for the best one other than the master. `target` is the end of the
+    /// master's log at the time of the request.
     Designated {
         wanted: Option<i64>,
         target: Option<Target>,
     },
-    /// The same, whether or not the winner has all acknowledged messages.
+    /// Like `Designated`, but the winner need not have all acknowledged messages.
     Forced {
         wanted: Option<i64>,
     },
-    /// The master is fenced. `reached` is the winner's offset, if it was asked for that.
+    /// The master is fenced. `reached` is the offset that the winner reported, if the node asked it directly.
     Fenced {
         winner: i64,
         target: Target,
         reached: Option<i64>,
     },
-    /// A switchover has failed after the master was told to step down. That gets its role back, unless it is gone.
+    /// A switchover has failed after the master was told to step down. That master gets its role back, unless it is
+    /// gone.
     Aborted(Option<Memory>),
 }
 
@@ -60,7 +62,8 @@ pub(in crate::controller) fn choose(seen: &Observed<'_>, occasion: Occasion) -> 
         Occasion::Requested(requester) => requested(seen, requester),
         Occasion::MasterDied(reason) => Ok((unless_paused(successor(seen))?.id, reason)),
         Occasion::MasterRestarted => Ok((unbroken()?.id, ElectionReason::Restarted)),
-        // Only a flawless successor wins early. Any other waits for the ordinary failover.
+        // A stopping master is replaced early only by a registered member that has not restarted, has the master's
+        // whole log, and draws no objection. Otherwise the group waits for the ordinary failover.
         Occasion::MasterStopping(reason) => {
             let winner = unbroken()?;
             seen.registration(winner.id)
@@ -92,8 +95,8 @@ pub(in crate::controller) fn choose(seen: &Observed<'_>, occasion: Occasion) -> 
     }
 }
 
-/// The master that has stepped down has all messages. So it wins even if it is excluded, and the group waits for it as for
-/// any master.
+/// Re-elects the master that has stepped down, even if it is excluded, because it has all messages. Another replica can
+/// win only if that master has restarted, or is gone by the same evidence as in a failover.
 fn after_abort(seen: &Observed<'_>, memory: Option<Memory>) -> Option<(i64, ElectionReason)> {
     let leaver = step_down::leaver(&seen.group)?;
     let failure =
@@ -116,7 +119,7 @@ fn requested(seen: &Observed<'_>, requester: i64) -> Choice {
         check_veto(seen, requester)?;
         return Ok((requester, ElectionReason::First));
     }
-    // The leader ends a switchover.
+    // A broker's request elects nobody during a step-down, which only the switchover's own election or abort may end.
     if step_down::leaver(&seen.group).is_some() {
         return Err(NoElection::NoCandidate);
     }
@@ -125,20 +128,23 @@ fn requested(seen: &Observed<'_>, requester: i64) -> Choice {
     }
     let reason = may_replace(seen, None).map_err(|objection| match objection {
         ReplacementObjection::Alive if restarts::may_follow(seen, requester) => NoElection::MasterStays,
-        // The broker asks again. If it were told of the master, it would follow one that may be dead.
+        // Refuse without naming the master, so that the broker asks again. Otherwise it would follow a master that may
+        // be dead.
         _ => NoElection::NoCandidate,
     })?;
     let winner = if seen.is_paused() { returned_master(seen) } else { successor(seen) };
     Ok((winner.ok_or(NoElection::NoCandidate)?.id, reason))
 }
 
-/// Returns the last master of a group that has none. A pause must not keep it from starting.
+/// Returns the last master of a group that has none, if it is in the set and may win. It may win even while elections
+/// are paused, because a pause must not keep it from starting.
 fn returned_master(seen: &Observed<'_>) -> Option<Candidate> {
     let last = seen.group.former_master.filter(|_| seen.group.master.is_none())?;
     eligible(seen).find(|c| c.id == last && c.is_in_sync)
 }
 
-/// Starts a new epoch after a master's restart that was not recorded: for it, or for a replica that has more messages.
+/// Chooses the winner of a new epoch after a master's restart that was not recorded: the master itself, or a member
+/// that has more messages.
 fn restarted(seen: &Observed<'_>, master: i64) -> Choice {
     if seen.may_resume_epoch(master) {
         return Err(NoElection::MasterStays);
@@ -147,9 +153,11 @@ fn restarted(seen: &Observed<'_>, master: i64) -> Choice {
     let own = candidates.iter().find(|candidate| candidate.id == master).ok_or(NoElection::NoCandidate)?;
     let ahead =
         candidates.iter().find(|c| c.is_in_sync && (c.epoch, c.max_offset) > (own.epoch, own.max_offset));
-    // The request may be a delayed one of a running master, whose slave only has the newer heartbeat.
+    // A master that has run for a whole timeout wins even if a member seems to be ahead. Its request may have been
+    // delayed, and the member may merely have the newer heartbeat.
     let ahead = ahead.filter(|_| !seen.has_run_for(master, seen.timeout(master)));
-    // Unlike `veto`, this holds back a former master even if it has restarted since.
+    // Elect nobody while the member that is ahead may not win, since electing the master would discard that member's
+    // extra messages. Unlike `veto`, this holds back a readmitted former master even if it has restarted since.
     if ahead.is_some_and(|c| seen.is_paused() || seen.is_excluded(c.id) || seen.readmitted.contains(&c.id)) {
         return Err(NoElection::NoCandidate);
     }
@@ -168,7 +176,8 @@ fn designated(seen: &Observed<'_>, wanted: Option<i64>, requested: Option<Target
         None => successor(seen),
     };
     if (wanted, winner) == (None, None) {
-        // The caller waits for these to pass.
+        // If a replica's veto is one that a switchover waits out, report that veto instead of `NoCandidate`, so that
+        // the caller tries again.
         for candidate in ranked(seen) {
             if let Err(why) = veto(seen, candidate.id)
                 && why.is_awaited_by(Waiter::Switchover)
@@ -221,7 +230,8 @@ fn contenders(seen: &Observed<'_>) -> Vec<Candidate> {
 /// Returns the best replacement for the master.
 fn successor(seen: &Observed<'_>) -> Option<Candidate> {
     let best = *contenders(seen).first()?;
-    // A member that is merely late with its heartbeat is still better than losing messages.
+    // A replica outside the set wins only if no living member could. Waiting for a member that is merely late with its
+    // heartbeat is better than losing messages.
     (best.is_in_sync || !has_living_member(seen)).then_some(best)
 }
 

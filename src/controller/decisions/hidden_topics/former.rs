@@ -11,7 +11,7 @@ use storage::{Position, RouteInfo};
 
 /// A topic that returns this soon after its deletion may have come with a late registration.
 const LATE_FOR_MS: u64 = 30_000;
-/// By then, such a topic would have been dropped again.
+/// The time within which a topic that a late registration brought back is dropped again.
 const DROPPED_WITHIN_MS: u64 = 600_000;
 
 pub(super) type Topics = BTreeMap<Name, Topic>;
@@ -22,7 +22,7 @@ pub(in crate::controller) struct Topic {
     pub(in crate::controller) queues: QueueConfig,
     /// The epoch of its mapping, if it is a static topic.
     pub(in crate::controller) mapping: Option<i64>,
-    /// A position at which it had these queues.
+    /// A log position at which the topic had these queues.
     pub(super) at: Position,
 }
 
@@ -33,7 +33,8 @@ impl Topic {
     }
 
     fn new(table: &RouteInfo, broker: &Name, name: &Name, queues: QueueConfig, at: Position) -> Self {
-        // A group without any of the topic's queues has a mapping too.
+        // Ignore the mapping if the group has no read queues, since a group without any of the topic's queues has a
+        // mapping too.
         let mapping = table.static_topic(name).and_then(|all| all.get(broker)).filter(|_| queues.read > 0);
         Self { queues, mapping: mapping.map(|info| info.epoch), at }
     }
@@ -48,7 +49,8 @@ impl Topic {
 #[derive(Debug, Default)]
 pub(super) struct Former {
     routes: Option<Routes>,
-    /// By master epoch. A winner may register before its election is looked at, so the last two are kept.
+    /// Each master's unlisted topics, by master epoch. The last two epochs are kept, because a winner may register
+    /// before this node has processed its election.
     unlisted: BTreeMap<i32, Unlisted>,
 }
 
@@ -96,7 +98,9 @@ impl Former {
             Some(routes) => {
                 replay(table, broker, routes.topics, records.iter().filter(|r| r.at.index > routes.revision))
             }
-            // The node has started since. An older record may be of a topic whose removal the history has dropped.
+            // Without a copy of the routes, as after this node's restart, rebuild the topics from the history and the
+            // current routes. Skip records before the horizon: the history may have dropped the removal of their
+            // topics.
             None => {
                 let horizon = table.history_horizon(Section::Brokers);
                 let mut topics =
@@ -129,7 +133,8 @@ fn routed_epoch(table: &RouteInfo, broker: &Name) -> Option<i32> {
 }
 
 fn routed(table: &RouteInfo, broker: &Name) -> Topics {
-    // `wipeWritePerm` changes only the routes, and a topic that was created with their permission would stay read-only.
+    // Restore the write permission after `wipeWritePerm`, which changes only the routes. A topic that was created again
+    // with the routes' permission would stay read-only.
     let is_wiped = matches!(
         table.permission_override(broker),
         PermissionOverride::Wiped | PermissionOverride::AddedThenWiped
@@ -187,7 +192,8 @@ fn replay<'a>(
                 }
                 has_grown |= summary.topics_new > 0 || summary.topics_changed > 0;
             }
-            // These routes have ended with the brokers, or come from a slave.
+            // Ignore topic changes until a master registers again. They only reflect the brokers' departure, or come
+            // from a slave.
             _ if is_master_gone => {}
             Event::TopicNew { topic, queues, .. } | Event::TopicChanged { topic, new: queues, .. } => {
                 let changed = Topic::new(table, broker, topic, *queues, record.at);
@@ -216,7 +222,8 @@ fn returned_late<'a>(records: &[&'a AuditRecord], elected: Decided) -> BTreeSet<
                     gone_ms.get(topic).is_some_and(|gone| unix_ms < gone.saturating_add(LATE_FOR_MS));
                 back_ms.insert(topic, (*resurrected && is_late).then_some(unix_ms));
             }
-            // The group may have been without a master for long.
+            // The master ended when it was lost, not at the election, since the group may have had no master for a long
+            // time.
             Event::GroupChanged { change, .. } => match **change {
                 GroupChange::MasterLost { .. } => ended_ms = unix_ms,
                 GroupChange::MasterElected(_) => ended_ms = elected.unix_ms,

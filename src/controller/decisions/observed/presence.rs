@@ -100,7 +100,8 @@ impl<'a> Observed<'a> {
         self.group.master.map(|master| self.presence_as_master(master))
     }
 
-    /// A master's silence means nothing until it has had time to reach the nodes.
+    /// Like `presence`, but a silent master counts as alive until it has had time to reach the nodes, and for as long
+    /// as the group is `Imported`.
     pub(crate) fn presence_as_master(&self, master: i64) -> Presence {
         let is_awaited = self.group.phase == GroupPhase::Imported || !self.has_waited_for(master);
         match self.presence(master) {
@@ -136,7 +137,7 @@ impl<'a> Observed<'a> {
         self.runs_of(id, duration).next().is_some()
     }
 
-    /// Returns the sightings of those nodes.
+    /// Returns a replica's sightings at the nodes that have been hearing it without interruption for this long.
     pub(crate) fn runs_of(&self, id: i64, duration: Duration) -> impl Iterator<Item = &'a Sighting> {
         self.sightings_of(id).filter(move |sighting| is_running(sighting) && sighting.steady >= duration)
     }
@@ -144,8 +145,9 @@ impl<'a> Observed<'a> {
     /// Returns the longest log that a replica may have, if it is responsive or is waiting for a role.
     pub(crate) fn returned(&self, id: i64) -> Option<&'a Heartbeat> {
         let is_open = self.sightings_of(id).any(may_be_current);
-        // A member's restart is recorded. Without one, a gap means that its host is gone or hung, whatever its
-        // connection says, and that its log may have grown since its last heartbeat.
+        // A member with a gap in its heartbeats counts as starting only if its restart is recorded. Otherwise the gap
+        // means that its host is gone or hung, whatever its connection says, and its log may have grown since its last
+        // heartbeat.
         let may_be_starting = self.has_restarted(id) || !self.group.sync_state_set.contains(&id);
         let is_back = is_open && (may_be_starting || self.is_responsive(id));
         self.possible_logs(id).max_by_key(|heartbeat| heartbeat.max_offset).filter(|_| is_back)

@@ -287,7 +287,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The controller of {{ $labels.job }} refuses brokers that it does not know."
-          description: "See docs/controller.md."
+          description: "See docs/runbooks/repair-group.md."
 
       # Every alert of `status` that has no rule above, including those of later releases. While a node is down, the others'
       # alerts about reaching it would only repeat NamesrvDown.

@@ -5,7 +5,7 @@ default_settings=(allAckInSyncStateSet=false minInSyncReplicas=1 inSyncReplicas=
 # An upper bound for a stored message of the ledger. A slave's log can end inside one.
 message_bytes=400
 
-# The problems in docs/controller.md that need an operator although all replicas are running.
+# The problems in docs/runbooks/repair-group.md that need an operator although all replicas are running.
 is_listed_wait() { [[ "$1" =~ ^(log-lost|role-not-taken)$ ]]; }
 
 # The group must take messages without the replica $kept_down, unless no other is in its set. Then starts that replica.

@@ -189,7 +189,7 @@ impl Summary {
         const STATUS: &str = "See `raft-namesrv controller status`";
         let advice = self.refusals.iter().map(|refusal| match refusal {
             Refusal::UnknownIdentity => {
-                "They have ids from another controller; see `raft-namesrv docs controller`"
+                "They have ids from another controller; see `raft-namesrv docs repair-group`"
             }
             Refusal::OldProtocol => "Upgrade brokers older than 5.1.3",
             Refusal::OtherCluster => "Correct brokers whose brokerClusterName is not that of their group",

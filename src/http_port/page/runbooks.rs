@@ -5,7 +5,7 @@ use pulldown_cmark::{Options, Parser, html};
 use std::io;
 
 /// The alerts, and the runbooks that they link to.
-const RUNBOOKS: [Page; 11] = [
+const RUNBOOKS: [Page; 12] = [
     page!("runbooks/alerts.md"),
     page!("runbooks/backup.md"),
     page!("runbooks/data-directory.md"),
@@ -15,6 +15,7 @@ const RUNBOOKS: [Page; 11] = [
     page!("runbooks/move-controller.md"),
     page!("runbooks/move-from-java.md"),
     page!("runbooks/move-nodes.md"),
+    page!("runbooks/repair-group.md"),
     page!("runbooks/slow-node.md"),
     page!("runbooks/upgrade.md"),
 ];

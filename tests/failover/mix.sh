@@ -133,7 +133,7 @@ audit_round() {
   cat "$work/decisions" "$work/commands" - <<<"$report" | sed 's/^/             /'
 }
 
-# Prints who reported a loss, or its row in docs/controller.md.
+# Prints who reported a loss, or its cause in docs/controller-losses.md.
 excuse_for_loss() {
   if grep -q '; unclean' "$work/decisions"; then
     echo 'the alert unclean-election'

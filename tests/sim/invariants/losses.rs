@@ -1,4 +1,4 @@
-//! The rows of the manual's table of remaining losses that the simulated brokers can cause.
+//! The losses in the manual's list that the simulated brokers can cause.
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Loss {
@@ -14,7 +14,7 @@ pub(crate) enum Loss {
     Forced,
 }
 
-/// Each loss, with words from its row.
+/// Each loss, with words from its paragraph.
 pub(crate) const ROWS: [(Loss, &str); 10] = [
     (Loss::Asynchronous, "`allAckInSyncStateSet=false`"),
     (Loss::DroppedSlave, "drops a slave as soon as their connection ends"),

@@ -28,8 +28,7 @@ const HOLD_MAX: Duration = Duration::from_millis(100);
 /// The timeout for one query. Waiting longer for the leader would save no time.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(350);
 
-/// A follower's query. The digest comes first so that the encoding never starts with a liveness format
-/// number: nodes that support only cluster version 1 pass this channel's messages to liveness.
+/// A follower's query. The order of its fields is part of the peer protocol.
 #[derive(Debug, Serialize, Deserialize)]
 struct DigestQuery {
     digest: u128,

@@ -9,7 +9,7 @@
 //! - [`event_log`]: logs the changes made by applied entries.
 
 pub(crate) mod event_log;
-pub mod handlers;
+pub(crate) mod handlers;
 pub(crate) mod health;
 pub mod min_broker_id;
 pub(crate) mod notices;

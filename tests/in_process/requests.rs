@@ -157,7 +157,7 @@ async fn kv_entries_are_put_read_listed_and_deleted() {
 async fn settings_are_shown_changed_and_guarded() {
     let node = Node::alone_with(|config| {
         let shown = [("listenPort", "9876".to_owned())];
-        config.settings = raft_namesrv::test_kit::handlers::NodeSettings::new(shown, "orderMessageEnable");
+        config.settings = raft_namesrv::test_kit::NodeSettings::new(shown, "orderMessageEnable");
     })
     .await;
     let mut client = Client::connect(node.address()).await;

@@ -7,6 +7,7 @@ use raft::WarnLimit;
 use storage::RouteInfo;
 use storage::command::{Cause, Change, Name, Removal, RemoveBrokers, SetWritePermission};
 use storage::limits::KV_REPLY_BYTES_MAX;
+use storage::overrides::AddressView;
 use storage::route_info::{BrokerData, BrokerKey};
 
 const MASTER_ID: i64 = 0;
@@ -14,7 +15,7 @@ const MASTER_ID: i64 = 0;
 /// Builds the reply to an accepted registration. Every broker receives the order-topic configuration, and a
 /// slave also receives its master's addresses.
 #[must_use]
-pub fn registered(table: &RouteInfo, broker: &BrokerKey) -> Reply {
+pub(crate) fn registered(table: &RouteInfo, broker: &BrokerKey) -> Reply {
     let mut reply = registered_without_master(table);
     let Some(live) = table.live(broker).filter(|live| live.id != MASTER_ID) else { return reply };
     let master = table.group(&live.broker).and_then(BrokerData::master);
@@ -31,7 +32,7 @@ pub fn registered(table: &RouteInfo, broker: &BrokerKey) -> Reply {
 
 /// Builds a success without the master's addresses, as for a registration that lost to a higher stateVersion.
 #[must_use]
-pub fn registered_without_master(table: &RouteInfo) -> Reply {
+pub(crate) fn registered_without_master(table: &RouteInfo) -> Reply {
     let mut reply = Reply::success().with_ext();
     if table.settings().return_order_topic_config_to_broker
         && let Some(namespace) = table.kv_namespace(body::ORDER_TOPIC_NAMESPACE)
@@ -62,7 +63,7 @@ fn warn_order_config_omitted(bytes: usize) {
 
 /// Handles UNREGISTER_BROKER. A request that does not specify a broker succeeds without removing anything.
 #[must_use]
-pub fn unregister(ask: &UnregisterBroker<'_>) -> Plan<'static> {
+pub(crate) fn unregister(ask: &UnregisterBroker<'_>) -> Plan<'static> {
     let (Some(broker), Some(address)) = (ask.broker, ask.address) else {
         return Plan::Reply(Reply::success());
     };
@@ -80,7 +81,7 @@ pub fn unregister(ask: &UnregisterBroker<'_>) -> Plan<'static> {
 /// Handles QUERY_DATA_VERSION. A "changed" reply makes the broker register, so it is also sent if the leader
 /// reported the broker as not registered, if the broker is registered under another name or id, or if it may be parked.
 #[must_use]
-pub fn query_data_version(ask: &QueryDataVersion<'_>, context: ReadContext<'_>) -> Reply {
+pub(crate) fn query_data_version(ask: &QueryDataVersion<'_>, context: ReadContext<'_>) -> Reply {
     let key = BrokerKey { cluster: ask.cluster.into(), address: ask.address.into() };
     let Some(live) = context.table.live(&key) else {
         return Reply::success().with("changed", "true");
@@ -108,20 +109,20 @@ fn may_be_parked(table: &RouteInfo, broker: &str, address: &Name) -> bool {
 
 /// Handles GET_BROKER_MEMBER_GROUP.
 #[must_use]
-pub fn member_group(ask: &GetMemberGroup<'_>, table: &RouteInfo) -> Reply {
+pub(crate) fn member_group(ask: &GetMemberGroup<'_>, table: &RouteInfo) -> Reply {
     let body = body::member_group(table, ask.cluster, ask.broker);
     Reply { remark: Some(remarks::NO_RESPONSE_CODE.into()), ..Reply::with_body(body) }
 }
 
 /// Handles GET_BROKER_CLUSTER_INFO.
 #[must_use]
-pub fn cluster_info(table: &RouteInfo) -> Reply {
-    Reply::with_body(body::cluster_info(table))
+pub(crate) fn cluster_info(table: &RouteInfo, view: Option<&AddressView>) -> Reply {
+    Reply::with_body(body::cluster_info(table, view))
 }
 
 /// Handles WIPE_WRITE_PERM_OF_BROKER and ADD_WRITE_PERM_OF_BROKER.
 #[must_use]
-pub fn set_write_permission(broker: Option<&str>, writable: bool) -> Plan<'static> {
+pub(crate) fn set_write_permission(broker: Option<&str>, writable: bool) -> Plan<'static> {
     let field = if writable { "addTopicCount" } else { "wipeTopicCount" };
     let Some(broker) = broker else { return Plan::Reply(Reply::success().with(field, "0")) };
     let change = Change::SetWritePermission(SetWritePermission { broker: broker.into(), writable });

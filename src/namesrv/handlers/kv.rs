@@ -10,7 +10,7 @@ use storage::limits::KV_REPLY_BYTES_MAX;
 
 /// Handles PUT_KV_CONFIG.
 #[must_use]
-pub fn put(ask: &PutKv<'_>) -> Plan<'static> {
+pub(crate) fn put(ask: &PutKv<'_>) -> Plan<'static> {
     let change = storage::command::PutKv {
         namespace: ask.namespace.into(),
         key: ask.key.into(),
@@ -21,7 +21,7 @@ pub fn put(ask: &PutKv<'_>) -> Plan<'static> {
 
 /// Handles GET_KV_CONFIG.
 #[must_use]
-pub fn get(ask: &GetKv<'_>, table: &RouteInfo) -> Reply {
+pub(crate) fn get(ask: &GetKv<'_>, table: &RouteInfo) -> Reply {
     let value = ask.namespace.zip(ask.key).and_then(|(namespace, key)| table.kv(namespace, key));
     match value {
         Some(value) => Reply::success().with("value", value),
@@ -31,7 +31,7 @@ pub fn get(ask: &GetKv<'_>, table: &RouteInfo) -> Reply {
 
 /// Handles DELETE_KV_CONFIG.
 #[must_use]
-pub fn delete(ask: &DeleteKv<'_>) -> Plan<'static> {
+pub(crate) fn delete(ask: &DeleteKv<'_>) -> Plan<'static> {
     let Some((namespace, key)) = ask.namespace.zip(ask.key) else { return Plan::Reply(Reply::success()) };
     let change = storage::command::DeleteKv { namespace: namespace.into(), key: key.into() };
     Plan::Propose(Change::DeleteKv(change), ReplyShape::Plain)
@@ -48,7 +48,7 @@ pub(super) fn like(namespace: &str, key: &str, table: &RouteInfo) -> Reply {
 
 /// Handles GET_KVLIST_BY_NAMESPACE.
 #[must_use]
-pub fn list(namespace: Option<&str>, table: &RouteInfo) -> Reply {
+pub(crate) fn list(namespace: Option<&str>, table: &RouteInfo) -> Reply {
     let entries = namespace.and_then(|name| Some((name, table.kv_namespace(name)?)));
     let Some((name, entries)) = entries else {
         return Reply::refused(QUERY_NOT_FOUND, remarks::no_kv_namespace(namespace));

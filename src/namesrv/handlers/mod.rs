@@ -4,23 +4,24 @@
 //! [`plan()`] and [`read`] dispatch to one module per request family: [`route`], [`broker`], [`topic`],
 //! [`kv`] and [`settings`].
 
-pub mod broker;
-pub mod kv;
-pub mod replies;
+pub(crate) mod broker;
+pub(crate) mod kv;
+pub(crate) mod replies;
 mod reply_bytes;
-pub mod route;
-pub mod settings;
-pub mod topic;
+pub(crate) mod route;
+pub(crate) mod settings;
+pub(crate) mod topic;
 
-pub use crate::remoting::request_kinds::CODES;
-pub use replies::ReplyShape;
+pub(crate) use crate::remoting::request_kinds::CODES;
+pub(crate) use replies::ReplyShape;
 pub(crate) use reply_bytes::route_bytes;
-pub use reply_bytes::{reads_whole_table, reply_bytes_max};
-pub use settings::{JAVA_PATHS, NodeSettings};
+pub(crate) use reply_bytes::{reads_whole_table, reply_bytes_max};
+pub(crate) use settings::JAVA_PATHS;
+pub use settings::NodeSettings;
 
 use crate::namesrv::route_cache::RouteCache;
 use crate::remoting::protocol::registration::RegistrationHeader;
-use crate::remoting::protocol::{Reply, Request, body, remarks};
+use crate::remoting::protocol::{Reply, Request, remarks};
 use crate::remoting::request_kinds::RequestKind;
 use crate::remoting::wire::codes::result;
 use route::SYNC_MEMBERS_PREFIX;
@@ -31,13 +32,13 @@ use storage::overrides::AddressView;
 /// Returns whether only brokers send this request. After the first such request, the server monitors the
 /// connection for a dead peer.
 #[must_use]
-pub fn is_from_broker(request_code: i32) -> bool {
+pub(crate) fn is_from_broker(request_code: i32) -> bool {
     RequestKind::of(request_code).is_heartbeat
 }
 
 /// How a request is executed.
 #[derive(Debug)]
-pub enum Plan<'a> {
+pub(crate) enum Plan<'a> {
     /// Send this reply immediately.
     Reply(Reply),
     /// Call [`read`] with this node's tables.
@@ -50,7 +51,7 @@ pub enum Plan<'a> {
 
 /// Everything that a read depends on besides the request.
 #[derive(Debug, Clone, Copy)]
-pub struct ReadContext<'a> {
+pub(crate) struct ReadContext<'a> {
     /// The tables to read from.
     pub table: &'a RouteInfo,
     /// The cache of encoded routes.
@@ -71,7 +72,7 @@ pub(crate) struct View<'a> {
 
 /// Decides how to execute a request, without consulting the tables.
 #[must_use]
-pub fn plan<'a>(request: Request<'a>, node: &NodeSettings) -> Plan<'a> {
+pub(crate) fn plan<'a>(request: Request<'a>, node: &NodeSettings) -> Plan<'a> {
     match request {
         Request::GetRoute(_)
         | Request::GetKv(_)
@@ -100,25 +101,19 @@ pub fn plan<'a>(request: Request<'a>, node: &NodeSettings) -> Plan<'a> {
 }
 
 /// Executes a read. Any other request gets "not supported", although [`plan()`] never returns one as a read.
-#[must_use]
-pub fn read(request: &Request<'_>, context: ReadContext<'_>) -> Reply {
-    read_in(request, context, None)
-}
-
-/// Like [`read`], for a client that has an address view.
-pub(crate) fn read_in(request: &Request<'_>, context: ReadContext<'_>, view: Option<View<'_>>) -> Reply {
+pub(crate) fn read(request: &Request<'_>, context: ReadContext<'_>, view: Option<View<'_>>) -> Reply {
     let addresses = view.map(|view| view.addresses);
     match request {
-        Request::GetRoute(ask) => route::get_in(ask, context, view),
+        Request::GetRoute(ask) => route::get(ask, context, view),
         Request::GetKv(ask) => kv::get(ask, context.table),
         Request::ListKv(Some(namespace), Some(key)) => kv::like(namespace, key, context.table),
         Request::ListKv(namespace, _) => kv::list(*namespace, context.table),
         Request::QueryDataVersion(ask) => broker::query_data_version(ask, context),
         Request::GetMemberGroup(ask) => broker::member_group(ask, context.table),
-        Request::GetClusterInfo => Reply::with_body(body::cluster_info_in(context.table, addresses)),
+        Request::GetClusterInfo => broker::cluster_info(context.table, addresses),
         Request::ListTopics(filter) => topic::list(*filter, context.table),
         Request::ListClusterTopics(cluster) => topic::list_of_cluster(*cluster, context.table),
-        Request::ListSystemTopics => topic::list_system_in(context.table, addresses),
+        Request::ListSystemTopics => topic::list_system(context.table, addresses),
         Request::GetConfig => settings::get(context.table, context.node),
         _ => Reply::refused(result::REQUEST_CODE_NOT_SUPPORTED, remarks::not_supported(-1)),
     }
@@ -126,7 +121,7 @@ pub(crate) fn read_in(request: &Request<'_>, context: ReadContext<'_>, view: Opt
 
 /// Returns whether the reply to a read claims that the requested item does not exist.
 #[must_use]
-pub fn denies(request: &Request<'_>, reply: &Reply, table: &RouteInfo) -> bool {
+pub(crate) fn denies(request: &Request<'_>, reply: &Reply, table: &RouteInfo) -> bool {
     match (request, member_query(request)) {
         // The only member may be the requesting broker, which would conclude that it is alone.
         (_, Some(broker)) => {

@@ -8,7 +8,7 @@ use storage::Outcome;
 
 /// The shape of the reply to an applied command.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ReplyShape {
+pub(crate) enum ReplyShape {
     /// Success without fields.
     Plain,
     /// Success, with a remark that lists the parts of the request that had no effect.
@@ -22,7 +22,7 @@ pub enum ReplyShape {
 /// Builds the reply for an outcome. An accepted registration uses [`registered`](super::broker::registered)
 /// instead.
 #[must_use]
-pub fn of_outcome(outcome: &Outcome, shape: ReplyShape) -> Reply {
+pub(crate) fn of_outcome(outcome: &Outcome, shape: ReplyShape) -> Reply {
     match (outcome, shape) {
         (Outcome::Done { .. }, ReplyShape::Remark(ignored)) => Reply::refused(result::SUCCESS, ignored),
         (Outcome::Topics { count }, ReplyShape::TopicCount(field)) => {
@@ -51,19 +51,19 @@ pub(crate) fn of_failed_write(error: &RequestError) -> Reply {
 
 /// Builds the reply to a read that cannot be served in the requested mode.
 #[must_use]
-pub fn of_read_error(error: &ReadError) -> Reply {
+pub(crate) fn of_read_error(error: &ReadError) -> Reply {
     Reply::error(error.to_string()).with(REPLY_FIELD, ErrorCode::of_read(error).as_str())
 }
 
 /// Builds the reply to a lookup miss on a node whose tables may be out of date.
 #[must_use]
-pub fn not_in_this_table() -> Reply {
+pub(crate) fn not_in_this_table() -> Reply {
     Reply::error(remarks::NOT_IN_THIS_TABLE)
 }
 
 /// Builds the reply for a node that is not ready.
 #[must_use]
-pub fn not_ready() -> Reply {
+pub(crate) fn not_ready() -> Reply {
     Reply::error(remarks::NOT_READY)
 }
 

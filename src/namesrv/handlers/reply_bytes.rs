@@ -13,7 +13,7 @@ const QUEUE_ID_BYTES: usize = 28;
 
 /// Returns whether a read scans the whole table. On a large table, that would delay lookups on its thread.
 #[must_use]
-pub fn reads_whole_table(request: &Request<'_>) -> bool {
+pub(crate) fn reads_whole_table(request: &Request<'_>) -> bool {
     matches!(
         request,
         Request::ListTopics(_)
@@ -27,7 +27,7 @@ pub fn reads_whole_table(request: &Request<'_>) -> bool {
 /// Returns an upper bound in bytes on the reply body of a table scan or route lookup. Computing the bound for
 /// a scan also scans the table.
 #[must_use]
-pub fn reply_bytes_max(request: &Request<'_>, table: &RouteInfo) -> usize {
+pub(crate) fn reply_bytes_max(request: &Request<'_>, table: &RouteInfo) -> usize {
     match request {
         Request::ListTopics(_) | Request::ListClusterTopics(_) => {
             FIELDS_BYTES + table.topic_rows().map(|topic| json_bytes_max(topic.name)).sum::<usize>()
@@ -106,11 +106,11 @@ mod tests {
             apply(Change::RegisterBroker(Box::new(master)));
             apply(Change::PutKv(PutKv { namespace: "n".into(), key: name.into(), value: Some(name.into()) }));
         }
-        let clusters = broker::cluster_info(&table);
+        let clusters = broker::cluster_info(&table, None);
         for (request, reply) in [
             (Request::ListTopics(TopicFilter::All), topic::list(TopicFilter::All, &table)),
             (Request::ListClusterTopics(Some("c\u{7f}")), topic::list_of_cluster(Some("c\u{7f}"), &table)),
-            (Request::ListSystemTopics, topic::list_system(&table)),
+            (Request::ListSystemTopics, topic::list_system(&table, None)),
             (Request::GetClusterInfo, clusters),
             (Request::ListKv(Some("n"), None), kv::list(Some("n"), &table)),
         ] {
@@ -120,7 +120,7 @@ mod tests {
         }
         for topic in table.topic_rows().map(|topic| topic.name) {
             let ask = GetRoute { topic: Some(topic), style: JsonStyle::Standard, zone: None };
-            let bytes = route::route(&table, &ask).unwrap().len();
+            let bytes = route::route(&table, &ask, None).unwrap().len();
             assert!(bytes <= reply_bytes_max(&Request::GetRoute(ask), &table), "{topic}");
         }
     }

@@ -20,47 +20,19 @@ pub(super) const SYNC_MEMBERS_PREFIX: &str = "rmq_sys_SYNC_BROKER_MEMBER_";
 const MASTER_ID: i64 = 0;
 
 /// Handles GET_ROUTEINFO_BY_TOPIC.
-#[must_use]
-pub fn get(ask: &GetRoute<'_>, context: ReadContext<'_>) -> Reply {
-    get_in(ask, context, None)
-}
-
-/// Like [`get`], with the addresses of a view.
-pub(super) fn get_in(ask: &GetRoute<'_>, context: ReadContext<'_>, view: Option<View<'_>>) -> Reply {
+pub(super) fn get(ask: &GetRoute<'_>, context: ReadContext<'_>, view: Option<View<'_>>) -> Reply {
     let body = context.routes.route(context.table, ask, view);
     body.map_or_else(|| Reply::refused(TOPIC_NOT_EXIST, remarks::no_route(ask.topic)), Reply::with_body)
 }
 
 // Defined here because the route rules decide what a fragment contains.
 impl RouteCache {
-    /// Returns the body of a topic's route as of `table`, or `None` if the topic is unknown. Calls `encode`
-    /// for a route that the cache cannot serve.
-    pub fn body(
-        &self,
-        table: &RouteInfo,
-        topic: &str,
-        style: JsonStyle,
-        encode: impl FnOnce() -> Option<Bytes>,
-    ) -> Option<Bytes> {
-        self.body_in(table, &GetRoute { topic: Some(topic), style, zone: None }, None, encode)
-    }
-
-    /// Returns what [`route_in`] would.
+    /// Returns what [`route`] would, from the cache where it can.
     pub(in crate::namesrv) fn route(
         &self,
         table: &RouteInfo,
         ask: &GetRoute<'_>,
         view: Option<View<'_>>,
-    ) -> Option<Bytes> {
-        self.body_in(table, ask, view, || route_in(table, ask, view))
-    }
-
-    fn body_in(
-        &self,
-        table: &RouteInfo,
-        ask: &GetRoute<'_>,
-        view: Option<View<'_>>,
-        encode: impl FnOnce() -> Option<Bytes>,
     ) -> Option<Bytes> {
         let topic = ask.topic?;
         let Some(row) = table.topic_row(topic) else {
@@ -83,7 +55,7 @@ impl RouteCache {
         };
         may_show_acting_master(topic).then(|| self.get(&lookup)).flatten().or_else(|| {
             self.misses.add_one();
-            encode()
+            route(table, ask, view)
         })
     }
 }
@@ -96,12 +68,7 @@ fn fragment(entry: RouteEntry<'_>, style: JsonStyle) -> Fragment {
 }
 
 /// Encodes a topic's route. Returns `None` if the topic is unknown.
-#[must_use]
-pub fn route(table: &RouteInfo, ask: &GetRoute<'_>) -> Option<Bytes> {
-    route_in(table, ask, None)
-}
-
-fn route_in(table: &RouteInfo, ask: &GetRoute<'_>, view: Option<View<'_>>) -> Option<Bytes> {
+pub(crate) fn route(table: &RouteInfo, ask: &GetRoute<'_>, view: Option<View<'_>>) -> Option<Bytes> {
     let topic = ask.topic?;
     let zone = ask.zone.map(Zone::new);
     let mut entries: Vec<RouteEntry<'_>> = table
@@ -122,13 +89,6 @@ fn route_in(table: &RouteInfo, ask: &GetRoute<'_>, view: Option<View<'_>>) -> Op
 fn style_of(ask: &GetRoute<'_>) -> JsonStyle {
     // Java re-encodes a filtered route with its default writer, so every client gets the old style.
     if ask.zone.is_some() { JsonStyle::Old } else { ask.style }
-}
-
-/// Returns whether a topic's route depends on no property of the topic other than its queues. Such topics
-/// have identical routes if their queues are equal.
-#[must_use]
-pub fn route_follows_from_queues(table: &RouteInfo, topic: &str) -> bool {
-    may_show_acting_master(topic) && extras(table, topic).is_empty() && !is_exempt(table, topic)
 }
 
 fn may_show_acting_master(topic: &str) -> bool {

@@ -14,7 +14,7 @@ const UNIT_SUBSCRIPTION: i32 = 1 << 1;
 
 /// Handles GET_ALL_TOPIC_LIST_FROM_NAMESERVER and the three unit topic lists.
 #[must_use]
-pub fn list(filter: TopicFilter, table: &RouteInfo) -> Reply {
+pub(crate) fn list(filter: TopicFilter, table: &RouteInfo) -> Reply {
     let settings = table.settings();
     let enabled = match filter {
         TopicFilter::All => settings.enable_all_topic_list,
@@ -39,7 +39,7 @@ pub fn list(filter: TopicFilter, table: &RouteInfo) -> Reply {
 
 /// Handles GET_TOPICS_BY_CLUSTER.
 #[must_use]
-pub fn list_of_cluster(cluster: Option<&str>, table: &RouteInfo) -> Reply {
+pub(crate) fn list_of_cluster(cluster: Option<&str>, table: &RouteInfo) -> Reply {
     if !table.settings().enable_topic_list {
         return Reply::error(remarks::DISABLED);
     }
@@ -50,13 +50,7 @@ pub fn list_of_cluster(cluster: Option<&str>, table: &RouteInfo) -> Reply {
 
 /// Handles GET_SYSTEM_TOPIC_LIST_FROM_NS. Returns the cluster and broker names, which are also topics, and
 /// the address of a broker that hosts them.
-#[must_use]
-pub fn list_system(table: &RouteInfo) -> Reply {
-    list_system_in(table, None)
-}
-
-/// Like [`list_system`], with the address of a view.
-pub(super) fn list_system_in(table: &RouteInfo, view: Option<&AddressView>) -> Reply {
+pub(super) fn list_system(table: &RouteInfo, view: Option<&AddressView>) -> Reply {
     let clusters = table.clusters().map(|(name, _)| &**name);
     let names: BTreeSet<&str> = clusters.chain(table.groups().map(|(name, _)| &**name)).collect();
     let address = table.groups().find_map(|(broker, group)| {
@@ -68,7 +62,7 @@ pub(super) fn list_system_in(table: &RouteInfo, view: Option<&AddressView>) -> R
 
 /// Handles REGISTER_TOPIC_IN_NAMESRV.
 #[must_use]
-pub fn register(ask: RegisterTopic<'_>) -> Plan<'static> {
+pub(crate) fn register(ask: RegisterTopic<'_>) -> Plan<'static> {
     let Some(topic) = ask.topic.filter(|_| !ask.queues.is_empty()) else {
         return Plan::Reply(Reply::success());
     };
@@ -78,7 +72,7 @@ pub fn register(ask: RegisterTopic<'_>) -> Plan<'static> {
 
 /// Handles DELETE_TOPIC_IN_NAMESRV.
 #[must_use]
-pub fn delete(ask: &DeleteTopic<'_>) -> Plan<'static> {
+pub(crate) fn delete(ask: &DeleteTopic<'_>) -> Plan<'static> {
     let Some(topic) = ask.topic else { return Plan::Reply(Reply::success()) };
     let change = storage::command::DeleteTopic { topic: topic.into(), cluster: ask.cluster.map(Into::into) };
     Plan::Propose(Change::DeleteTopic(change), ReplyShape::Plain)

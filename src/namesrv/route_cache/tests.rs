@@ -158,7 +158,7 @@ proptest! {
 }
 
 fn cached(cache: &RouteCache, table: &RouteInfo, topic: &str, style: JsonStyle) -> Option<Bytes> {
-    cache.body(table, topic, style, || route(table, &ask(topic, style)))
+    cache.route(table, &ask(topic, style), None)
 }
 
 fn table_with_a_route() -> RouteInfo {
@@ -171,10 +171,7 @@ fn table_with_a_route() -> RouteInfo {
 fn unrelated_changes_invalidate_nothing() {
     let cache = RouteCache::new(1 << 20);
     let mut table = table_with_a_route();
-    let look_up = |table: &RouteInfo| {
-        let ask = ask("t0", JsonStyle::Standard);
-        cache.body(table, "t0", JsonStyle::Standard, || route(table, &ask)).unwrap()
-    };
+    let look_up = |table: &RouteInfo| cached(&cache, table, "t0", JsonStyle::Standard).unwrap();
     look_up(&table);
     apply(&mut table, 2, register(0, 0, 0b1111, 4, 1));
     look_up(&table);
@@ -188,7 +185,7 @@ fn unrelated_changes_invalidate_nothing() {
 fn unknown_topic_is_not_cached() {
     let cache = RouteCache::new(1 << 20);
     let table = table_with_a_route();
-    assert_eq!(cache.body(&table, "none", JsonStyle::Old, || None), None);
+    assert_eq!(cached(&cache, &table, "none", JsonStyle::Old), None);
     assert_eq!(cache.bytes(), 0);
 }
 
@@ -236,7 +233,7 @@ fn a_busy_cache_falls_back_to_encoding() {
     let cache = RouteCache::new(1 << 20);
     let table = table_with_a_route();
     let _held = cache.shards.each_ref().map(Mutex::lock);
-    assert_eq!(cached(&cache, &table, "t0", JsonStyle::Old), route(&table, &ask("t0", JsonStyle::Old)));
+    assert_eq!(cached(&cache, &table, "t0", JsonStyle::Old), route(&table, &ask("t0", JsonStyle::Old), None));
 }
 
 fn table_with_views() -> RouteInfo {
@@ -286,7 +283,7 @@ fn two_masters(changes: impl IntoIterator<Item = Change>) -> RouteInfo {
 /// Returns the permissions in a route, which must be the same with and without the cache.
 fn permissions(table: &RouteInfo, topic: &str, zone: Option<&str>) -> Vec<i64> {
     let ask = GetRoute { zone, ..ask(topic, JsonStyle::Old) };
-    let body = route(table, &ask).unwrap();
+    let body = route(table, &ask, None).unwrap();
     assert_eq!(RouteCache::new(1 << 20).route(table, &ask, None).unwrap(), body);
     let text = String::from_utf8_lossy(&body);
     text.split("\"perm\":").skip(1).map(|rest| rest[..1].parse().unwrap()).collect()

@@ -121,7 +121,7 @@ impl Reader {
             Ok(view) => view,
             Err(refusal) => return refusal,
         };
-        let mut reply = handlers::read_in(request, context, view.map(|(_, view)| view));
+        let mut reply = handlers::read(request, context, view.map(|(_, view)| view));
         if let Some((name, _)) = view.filter(|_| options.wants_revision) {
             reply = reply.with(VIEW, name);
         }

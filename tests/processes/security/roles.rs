@@ -52,9 +52,7 @@ fn every_code_by_every_role_plain_and_with_tls() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     assert!(
-        raft_namesrv::test_kit::handlers::CODES
-            .iter()
-            .all(|code| MATRIX.iter().any(|(_, codes)| codes.contains(code)))
+        raft_namesrv::test_kit::CODES.iter().all(|code| MATRIX.iter().any(|(_, codes)| codes.contains(code)))
     );
     let ca = Authority::new();
     let node =

@@ -9,13 +9,7 @@ use storage::overrides::AddressView;
 use storage::route_info::BrokerData;
 
 /// Encodes the response body for GET_BROKER_CLUSTER_INFO.
-#[must_use]
-pub fn cluster_info(table: &RouteInfo) -> Bytes {
-    cluster_info_in(table, None)
-}
-
-/// Like [`cluster_info`], with the addresses of a view.
-pub(crate) fn cluster_info_in(table: &RouteInfo, view: Option<&AddressView>) -> Bytes {
+pub(crate) fn cluster_info(table: &RouteInfo, view: Option<&AddressView>) -> Bytes {
     let mut writer = Writer::new(JsonStyle::Old, 64 + 160 * table.groups().len());
     writer.object(|w| {
         w.key("brokerAddrTable").object(|w| {

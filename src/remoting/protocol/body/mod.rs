@@ -7,8 +7,8 @@ mod lists;
 mod route;
 mod writer;
 
-pub(crate) use brokers::{address_in, cluster_info_in};
-pub use brokers::{cluster_info, member_group};
+pub use brokers::member_group;
+pub(crate) use brokers::{address_in, cluster_info};
 pub use listed_brokers::brokers_of_cluster_info;
 pub(crate) use listed_brokers::each_entry;
 pub(crate) use listed_brokers::{clusters_of_cluster_info, read_groups};

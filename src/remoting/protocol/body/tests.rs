@@ -42,7 +42,7 @@ impl Table {
 
     fn route(&self, topic: &str, style: JsonStyle, zone: Option<&str>) -> String {
         let request = GetRoute { topic: Some(topic), style, zone };
-        String::from_utf8(route(&self.info, &request).unwrap().to_vec()).unwrap()
+        String::from_utf8(route(&self.info, &request, None).unwrap().to_vec()).unwrap()
     }
 }
 
@@ -77,8 +77,8 @@ fn routes_are_encoded_in_both_json_styles() {
 #[test]
 fn unknown_topic_has_no_route() {
     let request = GetRoute { topic: Some("t"), style: JsonStyle::Old, zone: None };
-    assert_eq!(route(&Table::new().info, &request), None);
-    assert_eq!(route(&Table::new().info, &GetRoute { topic: None, ..request }), None);
+    assert_eq!(route(&Table::new().info, &request, None), None);
+    assert_eq!(route(&Table::new().info, &GetRoute { topic: None, ..request }, None), None);
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn lowest_id_acts_as_master_when_no_broker_is_writable() {
     assert!(shows(&table, "t", real));
     // The member group and the cluster info report the ids as registered.
     assert!(String::from_utf8_lossy(&member_group(&table.info, Some("x"), Some("b"))).contains(real));
-    assert!(String::from_utf8_lossy(&cluster_info(&table.info)).contains(real));
+    assert!(String::from_utf8_lossy(&cluster_info(&table.info, None)).contains(real));
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn clusters_and_members_are_sorted_by_name() {
         table.register(broker, id, port, &[], TOPICS);
     }
     let expected = r#"{"brokerAddrTable":{"a":{"brokerAddrs":{0:"127.0.0.1:3",3:"127.0.0.1:2"},"brokerName":"a","cluster":"c","enableActingMaster":false},"b":{"brokerAddrs":{0:"127.0.0.1:1"},"brokerName":"b","cluster":"c","enableActingMaster":false}},"clusterAddrTable":{"c":["a","b"]}}"#;
-    assert_eq!(cluster_info(&table.info), expected);
+    assert_eq!(cluster_info(&table.info, None), expected);
     assert_eq!(
         member_group(&table.info, Some("any"), Some("a")),
         r#"{"brokerMemberGroup":{"brokerAddrs":{0:"127.0.0.1:3",3:"127.0.0.1:2"},"brokerName":"a","cluster":"any"}}"#
@@ -171,7 +171,7 @@ fn clusters_and_members_are_sorted_by_name() {
         member_group(&table.info, None, Some("z")),
         r#"{"brokerMemberGroup":{"brokerAddrs":{},"brokerName":"z"}}"#
     );
-    assert_eq!(cluster_info(&Table::new().info), r#"{"brokerAddrTable":{},"clusterAddrTable":{}}"#);
+    assert_eq!(cluster_info(&Table::new().info, None), r#"{"brokerAddrTable":{},"clusterAddrTable":{}}"#);
 }
 
 #[test]

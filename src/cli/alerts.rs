@@ -1,6 +1,6 @@
 //! `alerts`: lists and acknowledges the cluster's alerts.
 
-use super::survey::Survey;
+use super::cluster_status::ClusterStatus;
 use super::{Failure, http, one_cluster, output, output::Format, target::Target};
 use crate::api::{AcknowledgeRequest, AlertView, routes};
 use crate::util::near_miss::near_miss;
@@ -52,7 +52,13 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         Some(Action::List(target)) => list(target).await,
         Some(Action::Ack { key, time, target, undo: false }) => {
             let target = &one_cluster::check(target).await?;
-            if Survey::take(target, false).await?.cluster.alerts.iter().all(|alert| alert.key != *key) {
+            if ClusterStatus::collect(target, false)
+                .await?
+                .cluster
+                .alerts
+                .iter()
+                .all(|alert| alert.key != *key)
+            {
                 return Err(Failure::not_found(format!(
                     "there is no alert {key}; run `raft-namesrv alerts` to list them"
                 )));
@@ -61,7 +67,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         }
         Some(Action::Unack { key, target } | Action::Ack { key, target, undo: true, .. }) => {
             let target = &one_cluster::check(target).await?;
-            let nodes = Survey::take(target, false).await?.cluster.nodes;
+            let nodes = ClusterStatus::collect(target, false).await?.cluster.nodes;
             let keys = || nodes.iter().flat_map(|node| &node.status).flat_map(|s| s.acknowledged.keys());
             if let Some(mistake) = near_miss(key, keys()) {
                 output::warning(&format!("warning: {mistake} and stays acknowledged"));
@@ -72,13 +78,13 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
 }
 
 async fn list(target: &Target) -> Result<(), Failure> {
-    let survey = Survey::take(target, false).await?;
+    let collected = ClusterStatus::collect(target, false).await?;
     match target.format() {
-        Format::Json => output::json(&survey.cluster.alerts)?,
-        Format::Text if survey.cluster.alerts.is_empty() => output::line("no alerts")?,
-        Format::Text => print(&survey.cluster.alerts)?,
+        Format::Json => output::json(&collected.cluster.alerts)?,
+        Format::Text if collected.cluster.alerts.is_empty() => output::line("no alerts")?,
+        Format::Text => print(&collected.cluster.alerts)?,
     }
-    survey.result(|_| true)
+    collected.result(|_| true)
 }
 
 async fn acknowledge(key: &str, seconds: u64, target: &Target) -> Result<(), Failure> {

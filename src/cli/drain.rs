@@ -1,6 +1,6 @@
 //! `drain`: prepares one node for maintenance.
 
-use super::http::{self, SURVEY_TIMEOUT};
+use super::http::{self, STATUS_TIMEOUT};
 use super::target::parse_address;
 use super::{Failure, output};
 use crate::api::{DrainRequest, FleetQuery, FleetView, Freshness, routes};
@@ -41,7 +41,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         routes::DRAIN.request(&DrainRequest { force: args.force })
     };
     let timeout = Duration::from_millis(args.timeout_ms);
-    let risk = if args.undo { None } else { quorum_risk(&args.http, timeout.min(SURVEY_TIMEOUT)).await };
+    let risk = if args.undo { None } else { quorum_risk(&args.http, timeout.min(STATUS_TIMEOUT)).await };
     if let Some(risk) = risk.as_ref().filter(|_| args.require_quorum) {
         return Err(Failure::refused(format!("not drained: {risk}")));
     }
@@ -50,7 +50,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         None
     } else {
         let marked = routes::FLEET.request(&(FleetQuery::MARKED, Freshness::default()));
-        http::api_at(&args.http, &marked, timeout.min(SURVEY_TIMEOUT)).await.ok()
+        http::api_at(&args.http, &marked, timeout.min(STATUS_TIMEOUT)).await.ok()
     };
     let status = http::api_at(&args.http, &request, timeout).await?;
     for risk in risk.into_iter().chain(fleet.and_then(|fleet| broker_risk(&fleet, status.node_id))) {
@@ -79,9 +79,9 @@ fn broker_risk(fleet: &FleetView, node: u64) -> Option<String> {
 
 /// Returns the reason, if any, that stopping the node at `address` may lose the majority.
 async fn quorum_risk(address: &str, timeout: Duration) -> Option<String> {
-    let survey = async {
+    let check = async {
         let id = http::status_at(address.to_owned(), timeout).await?.status.node_id;
         Ok::<_, Failure>(http::cluster_at(address, false, timeout).await?.quorum_risk(id))
     };
-    survey.await.unwrap_or_else(|failure| Some(format!("cannot check the other voters: {}", failure.message)))
+    check.await.unwrap_or_else(|failure| Some(format!("cannot check the other voters: {}", failure.message)))
 }

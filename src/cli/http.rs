@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use std::time::Duration;
 
 /// Timeout for member statuses when they are not the command's main result.
-pub(crate) const SURVEY_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A node that has just answered gets this long to start sending a table, which can be most of its state.
 const TABLE_TIMEOUT: Duration = Duration::from_secs(30);

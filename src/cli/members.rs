@@ -1,7 +1,7 @@
 //! `members`: lists the Raft group's members and changes them one at a time.
 
 use super::cause::Cause;
-use super::http::{self, SURVEY_TIMEOUT};
+use super::http::{self, STATUS_TIMEOUT};
 use super::{Failure, one_cluster, output, output::Format, target::Target};
 use crate::api::{MemberChangeRequest, MemberView, routes};
 use crate::config::{parse_member, parse_node_id};
@@ -196,7 +196,7 @@ async fn print(address: &str, mut members: Vec<MemberView>, target: &Target) -> 
     // A node reports only its open connections. It has none to a new member yet, and followers do not need to
     // connect to each other.
     if members.iter().any(|member| !member.reachable)
-        && let Ok(cluster) = http::cluster_at(address, false, target.timeout().min(SURVEY_TIMEOUT)).await
+        && let Ok(cluster) = http::cluster_at(address, false, target.timeout().min(STATUS_TIMEOUT)).await
     {
         for member in &mut members {
             member.reachable |=

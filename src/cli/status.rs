@@ -5,7 +5,7 @@ mod brokers;
 mod refresh;
 
 use super::alerts::{self, rough_time};
-use super::survey::Survey;
+use super::cluster_status::ClusterStatus;
 use super::{Failure, output, output::Format, target::Target};
 use crate::api::{AlertView, ClusterView, NodeView, StatusView};
 use brokers::BrokerHealth;
@@ -66,8 +66,9 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let is_ignorable =
         |alert: &AlertView| matches!(alert.code.subject(), AlertSubject::Groups | AlertSubject::Setup);
     let counts = |alert: &AlertView| !(args.nodes_only && is_ignorable(alert));
-    let is_healthy =
-        |status: &Status| status.survey.open_alerts(counts).is_empty() && status.check_brokers(args).is_ok();
+    let is_healthy = |status: &Status| {
+        status.collected.open_alerts(counts).is_empty() && status.check_brokers(args).is_ok()
+    };
     let status = loop {
         let status = Status::take(&args.target, args.hash).await;
         if status.as_ref().is_ok_and(is_healthy) || begun.elapsed() >= args.wait.unwrap_or_default() {
@@ -79,19 +80,19 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         Format::Json => output::json(&status.document())?,
         Format::Text => status.print()?,
     }
-    status.survey.result(counts).and(status.check_brokers(args))
+    status.collected.result(counts).and(status.check_brokers(args))
 }
 
 /// The state of the nodes and of the brokers.
 struct Status {
-    survey: Survey,
+    collected: ClusterStatus,
     brokers: BrokerHealth,
 }
 
 impl Status {
     async fn take(target: &Target, hash: bool) -> Result<Self, Failure> {
-        let survey = Survey::take(target, hash).await?;
-        Ok(Self { brokers: BrokerHealth::fetch(&survey.reporters, target).await, survey })
+        let collected = ClusterStatus::collect(target, hash).await?;
+        Ok(Self { brokers: BrokerHealth::fetch(&collected.reporters, target).await, collected })
     }
 
     fn check_brokers(&self, args: &Args) -> Result<(), Failure> {
@@ -100,14 +101,14 @@ impl Status {
 
     fn document(&self) -> Document<'_> {
         Document {
-            cluster: &self.survey.cluster,
+            cluster: &self.collected.cluster,
             brokers: self.brokers.as_json(),
-            advice: advice::of(&self.survey.cluster),
+            advice: advice::of(&self.collected.cluster),
         }
     }
 
     fn print(&self) -> Result<(), Failure> {
-        let cluster = &self.survey.cluster;
+        let cluster = &self.collected.cluster;
         print_nodes(cluster)?;
         alerts::print(&cluster.alerts)?;
         for advice in advice::of(cluster) {
@@ -117,7 +118,7 @@ impl Status {
         let health = match (cluster.healthy, self.brokers.needs_attention()) {
             (true, false) => "healthy",
             (true, true) => "brokers need attention, the nodes are fine",
-            _ if self.survey.open_alerts(|alert| !alert.is_about_groups()).is_empty() => {
+            _ if self.collected.open_alerts(|alert| !alert.is_about_groups()).is_empty() => {
                 "not healthy, but the nodes are fine"
             }
             (false, _) => "not healthy",

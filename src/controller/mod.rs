@@ -22,7 +22,7 @@ mod request;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use decisions::observed::Claim;
+pub(crate) use decisions::observed::RegisteredRole;
 pub(crate) use decisions::recovery::ForeignGroup;
 pub(crate) use decisions::replies::SyncStateData;
 pub use io::brokers::Brokers;
@@ -202,12 +202,18 @@ impl Controller {
     }
 
     /// Takes the role in a registration, whether or not the tables have accepted it.
-    pub(crate) fn note_claim(&self, table: &RouteInfo, broker: &Name, address: &Name, claim: Claim) {
+    pub(crate) fn note_registered_role(
+        &self,
+        table: &RouteInfo,
+        broker: &Name,
+        address: &Name,
+        role: RegisteredRole,
+    ) {
         if table.is_controller() {
-            self.troubles.lock().claims.note(
+            self.troubles.lock().registered_roles.note(
                 &Observed::new(table, broker, &Survey::default()),
                 address,
-                claim,
+                role,
             );
         }
     }
@@ -227,7 +233,7 @@ impl Controller {
     /// Adds what only this node knows of a group.
     fn observe<'a>(&self, table: &'a RouteInfo, broker: &'a Name, survey: &'a Survey) -> Observed<'a> {
         let mut seen = Observed::new(table, broker, survey);
-        seen.claim = self.troubles.lock().claims.of(&seen, self.runtime.unix_ms());
+        seen.registered_role = self.troubles.lock().registered_roles.of(&seen, self.runtime.unix_ms());
         seen.lacking_topics = self.troubles.lock().uncopied.of(broker).map(|(id, _)| id).collect();
         seen.readmitted = self.readmissions.lock().follow(broker, &seen.group, Instant::now());
         seen.loss_policy = self.loss_policies.lock().of(&seen, Instant::now());

@@ -16,10 +16,10 @@ mod strangers;
 mod winners;
 
 use super::contact_address;
-use super::decisions::claims::Claims;
 use super::decisions::notifier::Notifier;
 use super::decisions::observed::{LossPolicy, Observed};
 use super::decisions::recovery::{self, ForeignGroup};
+use super::decisions::registered_roles::RegisteredRoles;
 use super::decisions::rules::{self, Decision};
 use super::decisions::watchdog::{Pass, Watchdog};
 use super::reports::status::GroupStatus;
@@ -100,7 +100,7 @@ struct Fleet {
     table: RouteInfo,
     watchdog: Watchdog,
     notifier: Notifier,
-    claims: Claims,
+    registered_roles: RegisteredRoles,
     policy: LossPolicy,
     unix_ms: u64,
     is_partial: bool,
@@ -137,7 +137,7 @@ impl Fleet {
             table,
             watchdog,
             notifier,
-            claims: Claims::default(),
+            registered_roles: RegisteredRoles::default(),
             policy: LossPolicy::Elect,
             unix_ms: 0,
             is_partial: false,
@@ -184,7 +184,7 @@ impl Fleet {
     fn apply<T>(&self, sightings: &[Sighting], rule: impl Fn(&Observed<'_>) -> T) -> T {
         let survey = self.survey(NOW, sightings);
         let mut seen = Observed::new(&self.table, &self.names[0], &survey);
-        seen.claim = self.claims.of(&seen, self.unix_ms);
+        seen.registered_role = self.registered_roles.of(&seen, self.unix_ms);
         rule(&seen)
     }
 

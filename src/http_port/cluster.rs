@@ -34,10 +34,14 @@ pub(super) async fn show(
     Query(query): Query<ClusterQuery>,
 ) -> Json<ClusterView> {
     let within = Duration::from_millis(query.timeout_ms.unwrap_or(ClusterQuery::TIMEOUT_MS));
-    Json(survey(&running, query.hash, within.min(RESPONSE_TIMEOUT_MAX)).await)
+    Json(collect_statuses(&running, query.hash, within.min(RESPONSE_TIMEOUT_MAX)).await)
 }
 
-pub(super) async fn survey(running: &RunningNode, with_hash: bool, within: Duration) -> ClusterView {
+pub(super) async fn collect_statuses(
+    running: &RunningNode,
+    with_hash: bool,
+    within: Duration,
+) -> ClusterView {
     let mut nodes = NodeView::all_known_to(running.status(with_hash).await);
     let deadline = Instant::now() + within;
     let others = nodes.iter_mut().filter(|node| node.status.is_none());

@@ -9,9 +9,9 @@ use raft::{Member, NodeId, Refusal, RequestError};
 use std::time::Duration;
 
 /// The wait for a node that is about to be retired, and so is often a silent host.
-const SURVEY_TIMEOUT: Duration = Duration::from_millis(1500);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(1500);
 /// A member that takes longer to answer counts as down.
-const PATIENT_SURVEY_TIMEOUT: Duration = Duration::from_secs(8);
+const PATIENT_STATUS_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Refuses to retire a node that the cluster or a broker needs. A node that is down is needed by neither.
 pub(super) async fn check(running: &RunningNode, old: NodeId) -> Result<(), RequestError> {
@@ -20,7 +20,7 @@ pub(super) async fn check(running: &RunningNode, old: NodeId) -> Result<(), Requ
     if table.retired_nodes().any(|retired| retired.node == old) {
         return Ok(());
     }
-    let (cluster, seen) = tokio::join!(survey(running, old), fleet::observe(running));
+    let (cluster, seen) = tokio::join!(statuses(running, old), fleet::observe(running));
     if cluster.nodes.iter().all(|node| node.id != old || node.status.is_none()) {
         return Ok(());
     }
@@ -41,16 +41,16 @@ pub(super) async fn rehearse(
     old: NodeId,
     successor: Option<&Member>,
 ) -> Result<(), RequestError> {
-    let (cluster, me) = (survey(running, old).await, running.node.status().node_id);
+    let (cluster, me) = (statuses(running, old).await, running.node.status().node_id);
     let answering = cluster.nodes.iter().filter(|node| node.id != me && !node.is_down()).map(|node| node.id);
     running.node.rehearse_retirement(old, successor, &answering.collect()).await
 }
 
 /// Asks once more if another voter is missing, because then a slow answer of either would decide.
-async fn survey(running: &RunningNode, old: NodeId) -> ClusterView {
-    let cluster = cluster::survey(running, false, SURVEY_TIMEOUT).await;
+async fn statuses(running: &RunningNode, old: NodeId) -> ClusterView {
+    let cluster = cluster::collect_statuses(running, false, STATUS_TIMEOUT).await;
     if cluster.nodes.iter().any(|node| node.voter && node.id != old && node.is_down()) {
-        return cluster::survey(running, false, PATIENT_SURVEY_TIMEOUT).await;
+        return cluster::collect_statuses(running, false, PATIENT_STATUS_TIMEOUT).await;
     }
     cluster
 }

@@ -1,7 +1,7 @@
 //! Decides that a broker without a session has ended, because its port refuses connections. Only its host can refuse
 //! one, so that also shows that the network works. Silence and an unreachable host are no evidence.
 
-use super::messages::Finding;
+use super::messages::BrokerCondition;
 use super::nodes::Nodes;
 use core::net::SocketAddr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,12 +85,14 @@ impl ClosedPorts {
         self.dials.remove(broker);
     }
 
-    pub(super) fn findings(&self, now: Instant) -> impl Iterator<Item = (BrokerKey, Finding)> {
+    pub(super) fn findings(&self, now: Instant) -> impl Iterator<Item = (BrokerKey, BrokerCondition)> {
         self.dials.iter().map(move |(broker, dials)| {
             let is_closed = |(first, last)| last >= first + REFUSED_FOR && now <= last + REFUSAL_AGE_MAX;
-            let refusing =
-                dials.refusals.is_some_and(is_closed).then_some(Finding::Refusing(dials.suspect.incarnation));
-            (broker.clone(), refusing.unwrap_or(Finding::MayListen))
+            let refusing = dials
+                .refusals
+                .is_some_and(is_closed)
+                .then_some(BrokerCondition::Refusing(dials.suspect.incarnation));
+            (broker.clone(), refusing.unwrap_or(BrokerCondition::MayListen))
         })
     }
 }
@@ -98,7 +100,7 @@ impl ClosedPorts {
 /// The leader's rule. Returns the registrations without a session that every node with a finding on them finds refusing.
 pub(super) fn ended(nodes: &Nodes) -> BTreeMap<&BrokerKey, Position> {
     let refusing = nodes.reachable().flat_map(|view| &view.findings).filter_map(|(broker, finding)| {
-        let Finding::Refusing(incarnation) = finding else { return None };
+        let BrokerCondition::Refusing(incarnation) = finding else { return None };
         let is_agreed =
             nodes.reachable().all(|view| view.findings.get(broker).is_none_or(|own| own == finding));
         (is_agreed && !nodes.has_session(broker)).then_some((broker, *incarnation))

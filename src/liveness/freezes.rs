@@ -4,7 +4,7 @@
 //! The verdict stands for as long as that probe stays open and unanswered.
 
 use super::SessionId;
-use super::messages::{Finding, Findings};
+use super::messages::{BrokerCondition, Findings};
 use super::replicas::Moment;
 use core::net::SocketAddr;
 use std::collections::BTreeMap;
@@ -257,9 +257,13 @@ impl Freezes {
 
     /// Returns what the leader must know.
     pub(super) fn findings(&self) -> Findings {
-        let woken =
-            self.suspended.iter().filter(|(_, has_woken)| **has_woken).map(|(key, _)| (key, Finding::Woken));
-        let frozen = self.verdicts.iter().map(|(key, verdict)| (key, Finding::Frozen(verdict.incarnation)));
+        let woken = self
+            .suspended
+            .iter()
+            .filter(|(_, has_woken)| **has_woken)
+            .map(|(key, _)| (key, BrokerCondition::Woken));
+        let frozen =
+            self.verdicts.iter().map(|(key, verdict)| (key, BrokerCondition::Frozen(verdict.incarnation)));
         frozen.chain(woken).map(|(key, finding)| (key.clone(), finding)).collect()
     }
 

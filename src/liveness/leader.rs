@@ -6,7 +6,7 @@ use super::disconnects::{Disconnects, is_current};
 use super::guard::Guard;
 use super::leases::{Lease, Leases};
 use super::messages::{
-    End, Finding, FullReport, LeaderAnswer, Probe, Report, SessionChange, SessionReport, TableStatus,
+    BrokerCondition, End, FullReport, LeaderAnswer, Probe, Report, SessionChange, SessionReport, TableStatus,
 };
 use super::nodes::Nodes;
 use super::removals::Removals;
@@ -199,7 +199,7 @@ impl Leader {
             self.decides = true;
             self.leases.extend_all(now.in_service);
             for (broker, finding) in self.nodes.reachable().flat_map(|view| &view.findings) {
-                if let Finding::Unheard(idle_ms) = finding {
+                if let BrokerCondition::Unheard(idle_ms) = finding {
                     self.leases.inherit(broker, now.before(*idle_ms));
                 }
             }

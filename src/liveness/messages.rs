@@ -59,11 +59,11 @@ impl Message {
 }
 
 /// All of a node's findings. Each report replaces them.
-pub(super) type Findings = BTreeMap<BrokerKey, Finding>;
+pub(super) type Findings = BTreeMap<BrokerKey, BrokerCondition>;
 
 /// What a node's probes and sessions say about a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Finding {
+pub(super) enum BrokerCondition {
     /// The process with this registration is frozen.
     Frozen(Position),
     /// It is suspended, but has given a sign of life.
@@ -256,7 +256,7 @@ mod tests {
         let other = BrokerKey { address: "b:1".into(), ..broker.clone() };
         let with_findings = Message::of_report(
             report(SessionReport::Incremental(Vec::new())).report().unwrap().clone(),
-            [(broker.clone(), Finding::Frozen(at)), (other, Finding::Woken)].into(),
+            [(broker.clone(), BrokerCondition::Frozen(at)), (other, BrokerCondition::Woken)].into(),
         );
         let cases = [
             (
@@ -275,9 +275,9 @@ mod tests {
                 Message::of_report(
                     report(SessionReport::Incremental(Vec::new())).report().unwrap().clone(),
                     [
-                        ("a:1", Finding::Refusing(at)),
-                        ("b:1", Finding::MayListen),
-                        ("c:1", Finding::Unheard(250)),
+                        ("a:1", BrokerCondition::Refusing(at)),
+                        ("b:1", BrokerCondition::MayListen),
+                        ("c:1", BrokerCondition::Unheard(250)),
                     ]
                     .map(|(address, finding)| {
                         (BrokerKey { address: address.into(), ..broker.clone() }, finding)

@@ -1,7 +1,7 @@
 //! The leader's rule for suspending a frozen master, and for ending that. It compares the nodes' current findings
 //! with the table, so it needs no memory of earlier leaders, and a lost proposal is simply made again.
 
-use super::messages::Finding;
+use super::messages::BrokerCondition;
 use super::nodes::Nodes;
 use crate::limits::SUSPENSIONS_PER_ROUND_MAX;
 use std::collections::BTreeSet;
@@ -42,14 +42,14 @@ fn is_due(nodes: &Nodes, table: &RouteInfo, key: &BrokerKey, live: &BrokerLiveIn
         nodes.reachable().filter(|view| view.sessions.contains_key(key) || view.findings.contains_key(key));
     live.id == MASTER_ID
         && !table.is_suspended(live)
-        && concerned.all(|view| view.findings.get(key) == Some(&Finding::Frozen(live.incarnation)))
+        && concerned.all(|view| view.findings.get(key) == Some(&BrokerCondition::Frozen(live.incarnation)))
 }
 
 fn cause_to_end(nodes: &Nodes, key: &BrokerKey, live: &BrokerLiveInfo) -> Option<SuspensionCause> {
     let any_finds = |finding| nodes.reachable().any(|view| view.findings.get(key) == Some(&finding));
-    if any_finds(Finding::Woken) {
+    if any_finds(BrokerCondition::Woken) {
         Some(SuspensionCause::Woken)
-    } else if any_finds(Finding::Frozen(live.incarnation)) || Bug::SuspensionNeedsNoWitness.is_on() {
+    } else if any_finds(BrokerCondition::Frozen(live.incarnation)) || Bug::SuspensionNeedsNoWitness.is_on() {
         None
     } else {
         Some(SuspensionCause::Unwitnessed)

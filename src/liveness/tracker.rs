@@ -9,7 +9,9 @@ use super::disconnects::is_current;
 use super::freezes::Freezes;
 use super::guard::Guard;
 use super::leader::{Leader, applied_index};
-use super::messages::{Finding, Findings, Message, Reply, Report, ReportAnswer, SessionChange, TableStatus};
+use super::messages::{
+    BrokerCondition, Findings, Message, Reply, Report, ReportAnswer, SessionChange, TableStatus,
+};
 use super::peers::{PING_AFTER, Peers};
 use super::removals::RemovalOutcome;
 use super::replicas::{Heartbeat, Moment, Replicas, Survey};
@@ -143,7 +145,8 @@ impl Tracker {
     fn findings(&self) -> Findings {
         let (now, (stepped_down, unheard)) = (self.clock.now, &self.handover);
         let unheard = if now.in_service < *stepped_down + HANDOVER_TIME { &unheard[..] } else { &[] };
-        let unheard = unheard.iter().map(|(key, since)| (key.clone(), Finding::Unheard(now.idle_ms(*since))));
+        let unheard =
+            unheard.iter().map(|(key, since)| (key.clone(), BrokerCondition::Unheard(now.idle_ms(*since))));
         self.closed_ports.findings(self.clock.real).chain(unheard).chain(self.freezes.findings()).collect()
     }
 

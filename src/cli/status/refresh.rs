@@ -33,7 +33,7 @@ async fn repeat(args: &Args) -> Result<(), Failure> {
     let mut members = Members::default();
     loop {
         let status = take(args, &members).await;
-        if let Some(current) = status.as_ref().ok().and_then(|s| Members::of(&s.survey.cluster.nodes)) {
+        if let Some(current) = status.as_ref().ok().and_then(|s| Members::of(&s.collected.cluster.nodes)) {
             members = current;
         }
         show(args, &status)?;

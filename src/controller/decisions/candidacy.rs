@@ -2,7 +2,7 @@
 
 use super::objection::{Effect, WinnerObjection};
 use super::observed::Observed;
-use super::restarts::{self, Doubt};
+use super::restarts::{self, RestartRisk};
 use super::shortfall;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -68,7 +68,7 @@ pub(in crate::controller) fn veto(seen: &Observed<'_>, id: i64) -> Result<(), Wi
 }
 
 pub(super) fn has_lost_messages(seen: &Observed<'_>, id: i64) -> bool {
-    seen.has_lost_log(id) || matches!(restarts::hold(seen, id), Some(Doubt::LongerLog(_)))
+    seen.has_lost_log(id) || matches!(restarts::hold(seen, id), Some(RestartRisk::LongerLog(_)))
 }
 
 /// Returns whether the set's only member has returned with messages lost, and `candidate` has a longer log. A group

@@ -1,7 +1,7 @@
 //! What the controller decides, as pure functions and state machines. Nothing here waits, or reads a clock.
 //!
 //! - `observed`: which replicas are alive, and whether a group's state can be trusted.
-//! - `claims`, `readmissions`, `hidden_topics`: what this node has seen of changes of role.
+//! - `registered_roles`, `readmissions`, `hidden_topics`: what this node has seen of changes of role.
 //! - `uncopied_topics`: which slaves fail to copy their master's topics.
 //! - `replacement`, `departure`, `candidacy`, `restarts`, `shortfall`: whether a master may be replaced, and whether a replica may win.
 //! - `objection`: what each objection to a winner does.
@@ -12,7 +12,6 @@
 //! - `watchdog`, `newcomers`, `notifier`: what the leader does without a request.
 
 pub(super) mod candidacy;
-pub(super) mod claims;
 pub(super) mod departure;
 pub(super) mod election;
 pub(super) mod fence;
@@ -24,6 +23,7 @@ pub(super) mod objection;
 pub(super) mod observed;
 pub(super) mod readmissions;
 pub(super) mod recovery;
+pub(super) mod registered_roles;
 pub(super) mod replacement;
 pub(super) mod replies;
 pub(super) mod restarts;

@@ -1,6 +1,6 @@
 //! The objections to a winner, and what each of them does. [`super::candidacy`] finds them.
 
-use super::restarts::{Doubt, WAIT_TIMEOUTS};
+use super::restarts::{RestartRisk, WAIT_TIMEOUTS};
 use super::shortfall::Shortfall;
 use crate::util::advice::shell_word;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub(in crate::controller) enum WinnerObjection {
     NotPlainMaster,
     /// Its log ends before its own confirmed offset.
     LostLog,
-    Restarted(Doubt),
+    Restarted(RestartRisk),
     Short(Shortfall),
     /// An operator has excluded it.
     Excluded,
@@ -68,8 +68,8 @@ impl WinnerObjection {
             Self::Excluded => (Vetoes("excluded"), &[]),
             Self::NotPlainMaster => (Vetoes("plain-master"), &[]),
             Self::LostLog => (Vetoes("log-lost"), &[]),
-            Self::Restarted(Doubt::Missing(_)) => (Vetoes("awaiting-replicas"), &[]),
-            Self::Restarted(Doubt::LongerLog(_)) => (Vetoes("log-lost"), &[]),
+            Self::Restarted(RestartRisk::Missing(_)) => (Vetoes("awaiting-replicas"), &[]),
+            Self::Restarted(RestartRisk::LongerLog(_)) => (Vetoes("log-lost"), &[]),
             Self::Short(Shortfall::Unknown) => (Vetoes(ELECTING), &[Election, Switchover]),
             Self::Short(Shortfall::Likely) => (Vetoes(ELECTING), &[Switchover]),
             Self::Short(Shortfall::Certain) => (Vetoes("log-lost"), &[Switchover]),
@@ -102,12 +102,12 @@ impl WinnerObjection {
             Self::NotPlainMaster => {
                 "may lack messages of the plain master; restart that broker in controller mode".to_owned()
             }
-            Self::Restarted(Doubt::Missing(other)) => format!(
+            Self::Restarted(RestartRisk::Missing(other)) => format!(
                 "has restarted, and waits up to {WAIT_TIMEOUTS} heartbeat timeouts for replica {other}; start that one, \
                  or if it is gone for good, remove it with \
                  `mqadmin cleanBrokerMetadata -a NODE_ADDRESS -c CLUSTER -bn {} -b {other}`", shell_word(broker)
             ),
-            Self::Restarted(Doubt::LongerLog(other)) => {
+            Self::Restarted(RestartRisk::LongerLog(other)) => {
                 format!("has restarted with a shorter log than replica {other}; elect that one with {}", forced_election(broker, Some(other)))
             }
             Self::Short(Shortfall::Certain) => {

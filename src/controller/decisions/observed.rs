@@ -22,7 +22,7 @@ const ROLE_TAKEN_WITHIN_MS: u64 = 15_000;
 
 /// The role in a broker's registration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Claim {
+pub(crate) enum RegisteredRole {
     Master,
     Slave,
 }
@@ -39,7 +39,7 @@ pub(in crate::controller) struct Observed<'a> {
     /// See [`Survey::is_partial`].
     pub(in crate::controller) is_partial: bool,
     /// The role that the recorded master has registered with, as far as this node knows.
-    pub(in crate::controller) claim: Option<Claim>,
+    pub(in crate::controller) registered_role: Option<RegisteredRole>,
     /// The former masters that have only just returned to the set.
     pub(in crate::controller) readmitted: BTreeSet<i64>,
     pub(in crate::controller) loss_policy: LossPolicy,
@@ -69,7 +69,7 @@ impl<'a> Observed<'a> {
             sightings: survey.of(broker),
             in_service,
             is_partial,
-            claim: None,
+            registered_role: None,
             readmitted: BTreeSet::new(),
             loss_policy: LossPolicy::Unknown,
             lacking_topics: BTreeSet::new(),
@@ -227,8 +227,8 @@ impl<'a> Observed<'a> {
     /// evidence: both go on after a change of role has failed.
     pub(in crate::controller) fn has_taken_role(&self, id: i64) -> bool {
         self.has_registered_role(id)
-            || match self.claim.filter(|_| self.group.master == Some(id)) {
-                Some(claim) => claim == Claim::Master,
+            || match self.registered_role.filter(|_| self.group.master == Some(id)) {
+                Some(role) => role == RegisteredRole::Master,
                 // Without any evidence, assume success only if no replica is in the routes. The group may then be
                 // registering with other nameservers.
                 None => self.registrations().next().is_none(),

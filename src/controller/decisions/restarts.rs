@@ -11,7 +11,7 @@ pub(super) const WAIT_TIMEOUTS: u32 = 6;
 
 /// Why a restarted member may lack acknowledged messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::controller) enum Doubt {
+pub(in crate::controller) enum RestartRisk {
     /// The replica with this id has not returned, so the two logs cannot be compared.
     Missing(i64),
     /// The replica with this id has a longer log.
@@ -56,23 +56,23 @@ pub(super) fn may_follow(seen: &Observed<'_>, id: i64) -> bool {
 }
 
 /// Returns the reason not to elect this replica yet.
-pub(in crate::controller) fn hold(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
+pub(in crate::controller) fn hold(seen: &Observed<'_>, id: i64) -> Option<RestartRisk> {
     let has_waited = |member: &i64| seen.has_run_for(*member, seen.timeout(*member) * WAIT_TIMEOUTS);
     let awaits_missing = !seen.group.notes.restarted.iter().any(has_waited)
         && !seen.table.settings().allows_unclean_election();
     let gives_up_logs = seen.loss_policy == LossPolicy::Elect && only_excluded_have_more(seen, id);
-    doubts(seen, id).into_iter().find(|doubt| match doubt {
-        Doubt::Missing(_) => awaits_missing,
-        Doubt::LongerLog(_) => !gives_up_logs,
+    risks(seen, id).into_iter().find(|risk| match risk {
+        RestartRisk::Missing(_) => awaits_missing,
+        RestartRisk::LongerLog(_) => !gives_up_logs,
     })
 }
 
 /// Returns whether some replicas have longer logs than this one, and all of them are excluded. A group whose loss
 /// policy is `Elect` then gives up the ends of those logs, unless it is paused or this replica's log is empty.
 pub(super) fn only_excluded_have_more(seen: &Observed<'_>, id: i64) -> bool {
-    let longer = doubts(seen, id).into_iter().filter_map(|doubt| match doubt {
-        Doubt::LongerLog(other) => Some(seen.is_excluded(other)),
-        Doubt::Missing(_) => None,
+    let longer = risks(seen, id).into_iter().filter_map(|risk| match risk {
+        RestartRisk::LongerLog(other) => Some(seen.is_excluded(other)),
+        RestartRisk::Missing(_) => None,
     });
     longer.min() == Some(true)
         && !seen.is_paused()
@@ -82,15 +82,17 @@ pub(super) fn only_excluded_have_more(seen: &Observed<'_>, id: i64) -> bool {
 /// Returns whether an election of this replica must raise an alert.
 pub(in crate::controller) fn is_unclean(seen: &Observed<'_>, id: i64) -> bool {
     seen.has_lost_log(id)
-        || doubts(seen, id).first().is_some_and(|doubt| match *doubt {
-            Doubt::Missing(other) => seen.group.sync_state_set.contains(&other) || may_have_shrunk(seen, id),
-            Doubt::LongerLog(_) => true,
+        || risks(seen, id).first().is_some_and(|risk| match *risk {
+            RestartRisk::Missing(other) => {
+                seen.group.sync_state_set.contains(&other) || may_have_shrunk(seen, id)
+            }
+            RestartRisk::LongerLog(_) => true,
         })
 }
 
 /// Returns why a restarted member may lack messages: the replicas with longer logs, the longest first, and then the
 /// missing replicas.
-fn doubts(seen: &Observed<'_>, id: i64) -> Vec<Doubt> {
+fn risks(seen: &Observed<'_>, id: i64) -> Vec<RestartRisk> {
     let group = &*seen.group;
     // Compare the logs only if no master is alive. Otherwise the election is a switchover, which compares the winner
     // with the master.
@@ -113,8 +115,8 @@ fn doubts(seen: &Observed<'_>, id: i64) -> Vec<Doubt> {
     };
     let mut longer: Vec<_> = others.clone().filter_map(|other| seen.returned(other)).filter(counts).collect();
     longer.sort_by_key(|h| h.max_offset);
-    let missing = others.filter(|other| seen.returned(*other).is_none()).map(Doubt::Missing);
-    longer.into_iter().rev().map(|h| Doubt::LongerLog(h.id)).chain(missing).collect()
+    let missing = others.filter(|other| seen.returned(*other).is_none()).map(RestartRisk::Missing);
+    longer.into_iter().rev().map(|h| RestartRisk::LongerLog(h.id)).chain(missing).collect()
 }
 
 /// Returns the epoch of the last master of a group that has none. Losing the master started the current epoch.

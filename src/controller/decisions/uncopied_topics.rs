@@ -41,12 +41,12 @@ struct Group {
 #[derive(Debug)]
 struct Slave {
     due: Instant,
-    findings: Arc<Findings>,
+    findings: Arc<MissingTopics>,
 }
 
 /// The result of a [`Question`].
 #[derive(Debug, Default)]
-pub(in crate::controller) struct Findings {
+pub(in crate::controller) struct MissingTopics {
     /// The routed topics that the slave did not list.
     missing: BTreeMap<Name, Lack>,
     /// When the master last listed its own topics.
@@ -72,7 +72,7 @@ pub(in crate::controller) struct Question {
     pub(in crate::controller) broker: Name,
     pub(in crate::controller) id: i64,
     changed_at: Instant,
-    before: Arc<Findings>,
+    before: Arc<MissingTopics>,
 }
 
 impl UncopiedTopics {
@@ -120,7 +120,12 @@ impl UncopiedTopics {
     }
 
     /// Takes the result of a question that was sent at `asked_at`.
-    pub(in crate::controller) fn note(&mut self, question: &Question, findings: Findings, asked_at: Instant) {
+    pub(in crate::controller) fn note(
+        &mut self,
+        question: &Question,
+        findings: MissingTopics,
+        asked_at: Instant,
+    ) {
         let group = self.groups.get_mut(&question.broker);
         let Some(slave) = group.and_then(|group| group.slaves.get_mut(&question.id)) else { return };
         if !findings.lacks_any && asked_at >= question.changed_at + COPIED_WITHIN {
@@ -130,7 +135,7 @@ impl UncopiedTopics {
     }
 
     /// Returns a group's members that have lacked topics for long.
-    pub(in crate::controller) fn of(&self, broker: &str) -> impl Iterator<Item = (i64, &Arc<Findings>)> {
+    pub(in crate::controller) fn of(&self, broker: &str) -> impl Iterator<Item = (i64, &Arc<MissingTopics>)> {
         let slaves = self.groups.get(broker).into_iter().flat_map(|group| &group.slaves);
         slaves.map(|(id, slave)| (*id, &slave.findings)).filter(|(_, findings)| !findings.reported.is_empty())
     }
@@ -158,7 +163,7 @@ impl Question {
     /// Returns whether the master must be asked which of the `missing` topics it has. Its last answer holds until the
     /// master or the slave changes.
     pub(in crate::controller) fn needs_master(&self, missing: &[Name]) -> bool {
-        let Findings { missing: judged, judged_at, .. } = &*self.before;
+        let MissingTopics { missing: judged, judged_at, .. } = &*self.before;
         missing.iter().any(|topic| *judged_at < Some(self.changed_at) || !judged.contains_key(topic))
     }
 
@@ -168,7 +173,7 @@ impl Question {
         missing: Vec<Name>,
         of_master: Option<&BTreeMap<Name, ListedTopic>>,
         now: Instant,
-    ) -> Findings {
+    ) -> MissingTopics {
         let lack = |topic: Name| {
             let (before, deleted) = (self.before.missing.get(&topic), table.last_deletion(&topic));
             let was_lacking = before.is_some_and(|lack| lack.since.is_some());
@@ -179,7 +184,7 @@ impl Question {
         let missing: BTreeMap<Name, Lack> = missing.into_iter().map(lack).collect();
         let old =
             missing.iter().filter(|(_, lack)| lack.since.is_some_and(|since| now >= since + REPORTED_AFTER));
-        Findings {
+        MissingTopics {
             reported: old.map(|(topic, _)| topic.clone()).collect(),
             lacks_any: missing.values().any(|lack| lack.since.is_some()),
             judged_at: of_master.map_or(self.before.judged_at, |_| Some(now)),

@@ -2,7 +2,7 @@
 
 use super::brokers::{self, Brokers};
 use crate::controller::Controller;
-use crate::controller::decisions::uncopied_topics::{Findings, Question};
+use crate::controller::decisions::uncopied_topics::{MissingTopics, Question};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,7 +43,7 @@ async fn findings(
     table: Arc<RouteInfo>,
     question: Question,
     now: Instant,
-) -> Option<Findings> {
+) -> Option<MissingTopics> {
     let group = table.controlled_group(&question.broker);
     let listed = brokers::topics(brokers, group.address(question.id)?).await?;
     let compared = raft::background(move || {

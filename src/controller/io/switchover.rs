@@ -246,7 +246,7 @@ impl Controller {
             let survey = Survey::default();
             let mut seen = self.observe(table, broker, &survey);
             // The election was a moment ago, even if a clock that has been corrected since says otherwise.
-            seen.claim = self.troubles.lock().claims.heard(&seen);
+            seen.registered_role = self.troubles.lock().registered_roles.heard(&seen);
             (seen.has_taken_role(seen.group.master?) && seen.group.sync_state_set.len() >= needed)
                 .then_some(())
         };

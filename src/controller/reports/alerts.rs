@@ -2,9 +2,9 @@
 
 use super::SAFE_RETURN;
 use super::hidden::{HiddenTopic, UNKNOWN_OPTIONS};
-use crate::controller::decisions::claims::Claims;
 use crate::controller::decisions::hidden_topics::HiddenTopics;
 use crate::controller::decisions::observed::Observed;
+use crate::controller::decisions::registered_roles::RegisteredRoles;
 use crate::controller::decisions::rules::Refusal;
 use crate::controller::decisions::uncopied_topics::UncopiedTopics;
 use crate::liveness::Survey;
@@ -42,7 +42,7 @@ pub(in crate::controller) struct Troubles {
     ignored: BTreeMap<Name, Instant>,
     dead_masters: Vec<Name>,
     held: Vec<Name>,
-    pub(in crate::controller) claims: Claims,
+    pub(in crate::controller) registered_roles: RegisteredRoles,
     pub(in crate::controller) hidden: HiddenTopics,
     pub(in crate::controller) uncopied: UncopiedTopics,
 }
@@ -133,7 +133,7 @@ impl Troubles {
             without_master: groups_where(&|name, group| {
                 let survey = Survey::default();
                 let mut seen = Observed::new(table, name, &survey);
-                seen.claim = self.claims.of(&seen, unix_ms);
+                seen.registered_role = self.registered_roles.of(&seen, unix_ms);
                 let is_switching = group
                     .notes
                     .fence

@@ -4,9 +4,9 @@
 use super::SAFE_RETURN;
 use crate::controller::decisions::candidacy::{outlasts_set, ranked, veto};
 use crate::controller::decisions::objection::{ELECTING, Effect, WinnerObjection, forced_election};
-use crate::controller::decisions::observed::{Claim, LossPolicy, Observed, Presence};
+use crate::controller::decisions::observed::{LossPolicy, Observed, Presence, RegisteredRole};
 use crate::controller::decisions::replacement::{ReplacementObjection, may_replace};
-use crate::controller::decisions::restarts::Doubt;
+use crate::controller::decisions::restarts::RestartRisk;
 use crate::controller::decisions::winner::{self, Occasion};
 use crate::controller::decisions::{fence, recovery, step_down};
 use crate::util::advice::shell_word;
@@ -99,7 +99,7 @@ fn obstacle(seen: &Observed<'_>, unix_ms: u64) -> Option<Diagnosis> {
             Effect::Vetoes(code) if code != ELECTING => code,
             _ => return None,
         };
-        let names_winner = matches!(why, WinnerObjection::Restarted(Doubt::LongerLog(_)));
+        let names_winner = matches!(why, WinnerObjection::Restarted(RestartRisk::LongerLog(_)));
         return Some((
             code,
             why.explain(seen.broker, id) + &if names_winner { String::new() } else { force(".") },
@@ -172,7 +172,7 @@ fn force_advice(seen: &Observed<'_>, unix_ms: u64) -> Option<String> {
 
 /// A fence needs a working master, so only a forced election replaces one that is still a slave.
 fn role_advice(seen: &Observed<'_>) -> String {
-    if seen.claim != Some(Claim::Slave) {
+    if seen.registered_role != Some(RegisteredRole::Slave) {
         return "the winner has not registered as the master, so it may refuse messages. Check its log, and restart it".to_owned();
     }
     let is_fit = |c: &Candidate| c.is_in_sync && Some(c.id) != seen.group.master && veto(seen, c.id).is_ok();

@@ -1,7 +1,7 @@
 //! What the status and the alerts report.
 
 use super::{Fleet, GroupStatus, Observed, Survey, address, closed, heard, in_epoch, three};
-use crate::controller::Claim;
+use crate::controller::RegisteredRole;
 use crate::controller::reports::alerts::Troubles;
 use storage::controller::{ControlledGroup, Decided, GroupChange};
 use tokio::time::Instant;
@@ -59,14 +59,18 @@ fn notices_end_for_replicas_that_have_registered_an_old_epoch_since_the_election
 
 #[test]
 fn winners_claim_outweighs_a_grown_set_until_the_next_epoch() {
-    let problem = |claims: &[(i64, Claim)], unix_ms, master_epoch| {
+    let problem = |roles: &[(i64, RegisteredRole)], unix_ms, master_epoch| {
         let mut group = ControlledGroup { master_epoch: 2, ..three() };
         group.notes.elected = Some(Decided { revision: 500, unix_ms: 0 });
         let mut fleet = Fleet { unix_ms, ..Fleet::new(1, &group) };
         fleet.route("c", 1, 0, 1);
-        for (id, claim) in claims {
+        for (id, role) in roles {
             let survey = Survey::default();
-            fleet.claims.note(&Observed::new(&fleet.table, &fleet.names[0], &survey), &address(*id), *claim);
+            fleet.registered_roles.note(
+                &Observed::new(&fleet.table, &fleet.names[0], &survey),
+                &address(*id),
+                *role,
+            );
         }
         fleet.update(
             0,
@@ -76,9 +80,9 @@ fn winners_claim_outweighs_a_grown_set_until_the_next_epoch() {
         let status = fleet.apply(&[in_epoch(1, 2), in_epoch(3, 2)], |seen| GroupStatus::of(seen, unix_ms));
         status.problem.map(|problem| problem.text)
     };
-    let (master, slave) = ((1, Claim::Master), (1, Claim::Slave));
+    let (master, slave) = ((1, RegisteredRole::Master), (1, RegisteredRole::Slave));
     assert!(problem(&[slave], 1_000_000, 2).unwrap().ends_with("controller elect g0 --id 3 --force`"));
-    assert!(problem(&[(2, Claim::Master)], 89_999, 2).unwrap().ends_with("restart it"));
+    assert!(problem(&[(2, RegisteredRole::Master)], 89_999, 2).unwrap().ends_with("restart it"));
     assert_eq!(problem(&[], 90_000, 2), None, "this node gets no registrations");
     assert_eq!(problem(&[slave], 14_999, 2), None, "it has yet to get its notice");
     assert_eq!(problem(&[slave, master], 15_000, 2), None);

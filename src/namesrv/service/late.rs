@@ -64,8 +64,8 @@ pub(super) fn is_superseded(table: &RouteInfo, key: &BrokerKey, difference: &Reg
 
 /// Returns whether an UNREGISTER may predate the registration that it would remove.
 pub(super) fn is_late_unregister(sender: &Sender, key: &BrokerKey, live: &BrokerLiveInfo) -> bool {
-    let since = match sender.claim(key) {
-        Some(claim) => sender.age.sent_after.max(claim.revision),
+    let since = match sender.last_accepted(key) {
+        Some(last) => sender.age.sent_after.max(last.revision),
         None if sender.session.has_heartbeats() => sender.age.sent_after,
         // An admin tool's connection, which may have been idle for a long time.
         None => sender.age.arrived_after,
@@ -130,10 +130,10 @@ fn was_deleted(table: &RouteInfo, topic: &str, broker: &str, since: u64) -> bool
 
 /// Returns whether the table's registration for the same address may be newer.
 fn is_overtaken(sender: &Sender, key: &BrokerKey, sent: &Registration, own: &BrokerLiveInfo) -> bool {
-    let claim = sender.claim(key);
+    let last = sender.last_accepted(key);
     // Within one broker process, a lower state version without a newer timestamp may predate a role change.
     // A new process uses a new connection, and may have an empty store.
-    let highest = claim.and_then(|claim| Some(claim.state_version?.min(own.data_version.state_version)));
+    let highest = last.and_then(|last| Some(last.state_version?.min(own.data_version.state_version)));
     if highest.is_some_and(|highest| sent.data_version.state_version < highest)
         && sent.data_version.timestamp <= own.data_version.timestamp
     {
@@ -152,11 +152,11 @@ fn is_succeeded(
     sent: &Registration,
     holder: &BrokerLiveInfo,
 ) -> bool {
-    // A promotion must take effect without waiting for the next registration, but a repeated claim can wait.
+    // A promotion must take effect without waiting for the next registration, but one that repeats its id can wait.
     let lost_this_id = |event: &Event| matches!(event, Event::BrokerRemoved { address, id, .. } if *address == sent.address && *id == sent.id);
-    // The first claim may have reached only the other nodes. Doubt about that must not hold up a promotion.
+    // The first registration with that id may have reached only the other nodes. That uncertainty must not hold up a promotion.
     let repeats =
-        sender.claim(key).map_or_else(|| sender.session.has_heartbeats(), |claim| claim.id == sent.id)
+        sender.last_accepted(key).map_or_else(|| sender.session.has_heartbeats(), |last| last.id == sent.id)
             || table.has_removed(sender.age.sent_after, lost_this_id);
     let since = if repeats { sender.age.sent_after } else { sender.age.arrived_after };
     holder.incarnation.index > since && sent.data_version.state_version <= holder.data_version.state_version

@@ -6,12 +6,12 @@
 //! - `sender` records where a write came from, and `late` decides whether it is too old to apply.
 //! - `controller` passes on the requests of brokers in controller mode.
 //! - `operations` executes an operator's commands, and `address_view` selects the addresses that a client sees.
-//! - `claims` remembers what a connection has registered, and `tally` finds the topics that a master no longer has.
+//! - `accepted` remembers what a connection has registered, and `tally` finds the topics that a master no longer has.
 //! - `readiness` decides whether this node may serve lookups, and `forwarding` which misses go to another environment.
 
+mod accepted;
 mod address_view;
 mod adoption;
-mod claims;
 mod controller;
 mod first_wait;
 mod forwarding;
@@ -169,7 +169,7 @@ impl Service {
         options: ServiceOptions,
     ) -> Self {
         let gate = Arc::new(ReadGate::default());
-        gate.doubts.send_modify(|doubts| doubts.is_preparing = options.is_preparing);
+        gate.blockers.send_modify(|blockers| blockers.is_preparing = options.is_preparing);
         let audit = Arc::new(AuditLog::new(Arc::clone(&runtime)));
         let controller =
             Arc::new(Controller::new(node.clone(), options.node_id, liveness.clone(), Arc::clone(&runtime)));
@@ -249,17 +249,17 @@ impl Service {
 
     /// Returns whether this node is currently ready, or why not.
     pub(crate) fn readiness(&self, conditions: &Conditions) -> Result<(), NotReady> {
-        let (state, doubts) = (self.node.state().borrow().clone(), self.gate.doubts.borrow().clone());
-        readiness::decide(&state, &doubts, conditions, &self.options.readiness, Instant::now())
+        let (state, blockers) = (self.node.state().borrow().clone(), self.gate.blockers.borrow().clone());
+        readiness::decide(&state, &blockers, conditions, &self.options.readiness, Instant::now())
     }
 
     pub(crate) fn end_preparation(&self) {
-        self.gate.doubts.send_modify(|doubts| doubts.is_preparing = false);
+        self.gate.blockers.send_modify(|blockers| blockers.is_preparing = false);
     }
 
     /// Takes the proof that the other nodes have gone on without this one, or its end.
     pub(crate) fn set_left_behind(&self, proof: Option<LeftBehind>) {
-        self.gate.doubts.send_modify(|doubts| doubts.left_behind = proof);
+        self.gate.blockers.send_modify(|blockers| blockers.left_behind = proof);
     }
 
     /// Refuses all further writes because the node is shutting down. Lookups continue while consensus runs.
@@ -479,7 +479,7 @@ impl Service {
             }
             // If this change fails, the table may already have the version that includes it.
             Request::RegisterTopic(_) => {
-                session.claims().unsettle();
+                session.accepted().unsettle();
                 return Ok(());
             }
             Request::BrokerHeartbeat(ask) => (ask.cluster, ask.address),

@@ -169,7 +169,7 @@ fn bind_incarnations(
             return Err(refuse_late(sender));
         }
         removal.incarnation = Some(live.incarnation);
-        sender.session.claims().forget(&key);
+        sender.session.accepted().forget(&key);
     }
     removals.brokers.retain(|removal| removal.incarnation.is_some());
     Ok(())

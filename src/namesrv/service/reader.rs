@@ -146,7 +146,7 @@ impl Reader {
         let broker = BrokerKey { cluster: ask.cluster.into(), address: ask.address.into() };
         // An equal version does not show that every change before it has arrived.
         let is_master = table.live(&broker).is_some_and(|live| live.id == MASTER_ID);
-        let is_unsettled = is_master && !viewer.session.claims().is_settled(table, &broker);
+        let is_unsettled = is_master && !viewer.session.accepted().is_settled(table, &broker);
         if is_unsettled && !viewer.command.is_oneway() {
             viewer.session.record_ask_to_register();
         }

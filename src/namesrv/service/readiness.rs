@@ -33,7 +33,7 @@ impl Default for ReadinessOptions {
 
 /// Reasons not to serve the tables that consensus does not know of. The default is none.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Doubts {
+pub(super) struct ServingBlockers {
     pub(super) left_behind: Option<LeftBehind>,
     /// A starting node first proposes what its files add to the cluster. That needs a leader, so a node without one does
     /// not wait.
@@ -94,7 +94,7 @@ pub(crate) enum NotReady {
 /// Decides whether a node is ready. A ready node without `state.leader` serves stale responses.
 pub(super) fn decide(
     state: &NodeState,
-    doubts: &Doubts,
+    blockers: &ServingBlockers,
     conditions: &Conditions,
     options: &ReadinessOptions,
     now: Instant,
@@ -134,10 +134,10 @@ pub(super) fn decide(
             }
         }
     }
-    if let Some(proof) = doubts.left_behind.as_ref().filter(|_| state.leader.is_none()) {
+    if let Some(proof) = blockers.left_behind.as_ref().filter(|_| state.leader.is_none()) {
         return Err(NotReady::LeftBehind(proof.clone()));
     }
-    if doubts.is_preparing && state.leader.is_some() {
+    if blockers.is_preparing && state.leader.is_some() {
         return Err(NotReady::Preparing);
     }
     if lag.disk_full {
@@ -225,7 +225,7 @@ impl PortState {
 pub(super) struct ReadGate {
     /// Whether `ready` is not [`Ready::No`]. Lookups must not take a lock.
     may_read: AtomicBool,
-    pub(super) doubts: watch::Sender<Doubts>,
+    pub(super) blockers: watch::Sender<ServingBlockers>,
     pub(super) ready: watch::Sender<Ready>,
     pub(super) port: watch::Sender<PortState>,
 }
@@ -239,13 +239,13 @@ impl ReadGate {
     pub(super) async fn follow(&self, node: &Node, options: &ReadinessOptions) {
         let mut states = node.state();
         loop {
-            let (state, doubts) = (states.borrow_and_update().clone(), self.doubts.borrow().clone());
-            let verdict = decide(&state, &doubts, &Conditions::default(), options, Instant::now());
+            let (state, blockers) = (states.borrow_and_update().clone(), self.blockers.borrow().clone());
+            let verdict = decide(&state, &blockers, &Conditions::default(), options, Instant::now());
             let ready = Ready::of(&verdict, state.leader.is_some());
-            let port = PortState::of(ready, state.leader.is_some() || doubts.left_behind.is_some());
-            if ready != Ready::No && doubts.is_preparing {
+            let port = PortState::of(ready, state.leader.is_some() || blockers.left_behind.is_some());
+            if ready != Ready::No && blockers.is_preparing {
                 // A node that serves without a leader must not pause when it finds one.
-                self.doubts.send_modify(|doubts| doubts.is_preparing = false);
+                self.blockers.send_modify(|blockers| blockers.is_preparing = false);
             }
             self.may_read.store(ready != Ready::No, Ordering::Relaxed);
             self.ready.send_if_modified(|now| std::mem::replace(now, ready) != ready);

@@ -1,7 +1,7 @@
 //! Records who sent a write and when. Both are checked again just before proposing, because this node's table
 //! may have been stale on arrival, and the request itself may be old.
 
-use super::claims::Claim;
+use super::accepted::AcceptedRegistration;
 use super::revision_of;
 use super::session::Session;
 use crate::controller::Endpoint;
@@ -93,13 +93,13 @@ impl Sender {
 
     /// Returns the broker's last accepted registration on this connection, unless it was sent after this
     /// write.
-    pub(super) fn claim(&self, broker: &BrokerKey) -> Option<Claim> {
-        self.session.claims().get(broker).filter(|claim| claim.number < self.number)
+    pub(super) fn last_accepted(&self, broker: &BrokerKey) -> Option<AcceptedRegistration> {
+        self.session.accepted().get(broker).filter(|last| last.number < self.number)
     }
 
     /// Returns the earliest revision at which this broker could have sent the write.
     pub(super) fn sent_after(&self, broker: &BrokerKey) -> u64 {
-        self.age.sent_after.max(self.claim(broker).map_or(0, |claim| claim.revision))
+        self.age.sent_after.max(self.last_accepted(broker).map_or(0, |last| last.revision))
     }
 
     /// Returns the sender's name as recorded in the history.

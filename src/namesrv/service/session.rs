@@ -1,6 +1,6 @@
 //! The service's per-connection state.
 
-use super::claims::{Claim, Claims};
+use super::accepted::{AcceptedRegistration, AcceptedRegistrations};
 use super::tally::Tally;
 use crate::liveness::SessionId;
 use parking_lot::{Mutex, MutexGuard};
@@ -33,7 +33,7 @@ pub(crate) struct Session {
     is_asked_to_register: AtomicBool,
     /// The result of [`Session::view`] in the lowest 16 bits, and above them the revision that it holds for.
     view: AtomicU64,
-    claims: Mutex<Claims>,
+    accepted: Mutex<AcceptedRegistrations>,
     /// Permits for lookups that wait for the upstream. The first of them creates it.
     pub(super) forwarded: OnceLock<Arc<Semaphore>>,
 }
@@ -54,7 +54,7 @@ impl Session {
             is_exempt: AtomicBool::new(false),
             is_asked_to_register: AtomicBool::new(false),
             view: AtomicU64::new(0),
-            claims: Mutex::default(),
+            accepted: Mutex::default(),
             forwarded: OnceLock::new(),
         }
     }
@@ -89,7 +89,7 @@ impl Session {
 
     /// Returns whether the connection has carried a heartbeat or an accepted registration.
     pub(super) fn is_from_broker(&self) -> bool {
-        self.has_heartbeats() || !self.claims().is_empty()
+        self.has_heartbeats() || !self.accepted().is_empty()
     }
 
     pub(super) fn record_heartbeat(&self) {
@@ -133,13 +133,18 @@ impl Session {
         self.is_asked_to_register.swap(false, Ordering::Relaxed)
     }
 
-    pub(super) fn record_claim(&self, broker: &BrokerKey, claim: Claim, tally: Option<Tally>) {
-        // Read under the lock, so that a registration that arrives now is either counted or finds the claim.
-        let mut claims = self.claims();
-        claims.record(broker, claim, tally, self.write_count.load(Ordering::Relaxed).saturating_sub(1));
+    pub(super) fn record_accepted(
+        &self,
+        broker: &BrokerKey,
+        last: AcceptedRegistration,
+        tally: Option<Tally>,
+    ) {
+        // Read under the lock, so that a registration that arrives now is either counted or finds this one.
+        let mut accepted = self.accepted();
+        accepted.record(broker, last, tally, self.write_count.load(Ordering::Relaxed).saturating_sub(1));
     }
 
-    pub(super) fn claims(&self) -> MutexGuard<'_, Claims> {
-        self.claims.lock()
+    pub(super) fn accepted(&self) -> MutexGuard<'_, AcceptedRegistrations> {
+        self.accepted.lock()
     }
 }

@@ -6,8 +6,8 @@ use super::nemesis::Kind;
 use crate::api::ClusterView;
 use crate::cli::Failure;
 use crate::cli::client::Client;
+use crate::cli::cluster_status::ClusterStatus;
 use crate::cli::http::{self, Located};
-use crate::cli::survey::Survey;
 use crate::cli::target::Target;
 use raft::util::join_all;
 use std::collections::BTreeSet;
@@ -43,7 +43,7 @@ pub(super) async fn check(addresses: &[String], kinds: &[Kind]) -> Result<Nodes,
 
 async fn await_health(addresses: &[String], listed: &[Slot]) -> Result<(), Failure> {
     let (target, deadline) = (Target::of(addresses.to_vec()), Instant::now() + HEALTH_WAIT);
-    while let Some(why) = obstacle(&Survey::take(&target, false).await?.cluster, listed) {
+    while let Some(why) = obstacle(&ClusterStatus::collect(&target, false).await?.cluster, listed) {
         if Instant::now() >= deadline {
             return Err(Failure::refused(format!("the run did not start, so nothing was changed: {why}")));
         }

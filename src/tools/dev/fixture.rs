@@ -88,7 +88,7 @@ impl Fixture<'_> {
         while is_majority(running().count()) {
             let mut named = Vec::new();
             for node in running() {
-                let found = http::status_at(node.http_address.clone(), http::SURVEY_TIMEOUT).await;
+                let found = http::status_at(node.http_address.clone(), http::STATUS_TIMEOUT).await;
                 named.extend(found.ok().and_then(|found| found.status.leader));
             }
             let votes = |id: u16| named.iter().filter(|named| **named == u64::from(id)).count();

@@ -16,7 +16,7 @@ fn voter(phase: Phase, leader: Option<NodeId>) -> NodeState {
 
 fn ready_with(state: &NodeState, options: &ReadinessOptions, now: Instant) -> Ready {
     Ready::of(
-        &decide(state, &Doubts::default(), &Conditions::default(), options, now),
+        &decide(state, &ServingBlockers::default(), &Conditions::default(), options, now),
         state.leader.is_some(),
     )
 }
@@ -26,7 +26,8 @@ fn ready(state: &NodeState) -> Ready {
 }
 
 fn code(state: &NodeState, conditions: &Conditions) -> &'static str {
-    let verdict = decide(state, &Doubts::default(), conditions, &ReadinessOptions::default(), Instant::now());
+    let verdict =
+        decide(state, &ServingBlockers::default(), conditions, &ReadinessOptions::default(), Instant::now());
     verdict.map_or_else(|reason| reason.code(), |()| "ready")
 }
 

@@ -68,12 +68,12 @@ pub(super) fn decide(comparison: Comparison, situation: Situation<'_>) -> Step {
         mut unmapped,
         has_time,
     } = situation;
-    let Comparison { check, version, findings, .. } = comparison;
+    let Comparison { check, version, topic_check, .. } = comparison;
     // A broker can send two different topic tables under one data version. As in Java, the second is ignored. It is
     // accepted only when the broker sends it again.
-    let is_second_table = was_settled && (!findings.is_increment || Bug::SecondTableIsIgnored.is_on());
+    let is_second_table = was_settled && (!topic_check.is_increment || Bug::SecondTableIsIgnored.is_on());
     if !(has_invalidated || is_second_table)
-        && findings.mismatch.is_some_and(|mismatch| mismatch.is_repairable(sender, table, key, sent))
+        && topic_check.mismatch.is_some_and(|mismatch| mismatch.is_repairable(sender, table, key, sent))
     {
         return Step::Invalidate(invalidation(sent, version));
     }

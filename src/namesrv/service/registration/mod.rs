@@ -22,13 +22,12 @@
 //!
 //! `decision` picks each step, and `pending` executes it. `received` and `parsed` process the body, and
 //! `digest_cache` remembers no-op registrations. A follower lets the leader parse a large body, since both receive
-//! the same bytes, and learns the result by digest (`leader_digests`). `findings` notices that the table may be
+//! the same bytes, and learns the result by digest (`leader_digests`). `topic_check` notices that the table may be
 //! wrong, and `mismatch` repairs topic changes that were lost, without undoing an operator's `permissions`.
 
 mod conflict_log;
 mod decision;
 mod digest_cache;
-mod findings;
 mod implausible_addresses;
 mod kept_topics;
 mod leader_digests;
@@ -37,6 +36,7 @@ mod parsed;
 mod pending;
 mod permissions;
 mod received;
+mod topic_check;
 mod topic_flapping;
 mod twins;
 

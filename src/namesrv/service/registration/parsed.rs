@@ -9,8 +9,8 @@
 //!
 //! The parsed remainder then represents the whole registration, as a difference from the current table.
 
-use super::findings::Findings;
 use super::mismatch::keep_permissions;
+use super::topic_check::TopicCheck;
 use crate::remoting::protocol::Reply;
 use crate::remoting::protocol::registration::{
     Blocks, PartialRegistration, RegistrationHeader, RegistrationLimits, parse_part,
@@ -53,7 +53,7 @@ pub(super) struct Comparison {
     pub(super) version: Position,
     /// The topics to skip next time, if the registration changes nothing.
     pub(super) known_topics: Option<KnownTopics>,
-    pub(super) findings: Findings,
+    pub(super) topic_check: TopicCheck,
 }
 
 impl ParsedRegistration {
@@ -95,8 +95,8 @@ impl ParsedRegistration {
         }
         let unchanged = check == RegistrationCheck::Unchanged;
         let known_topics = unchanged.then(|| self.known_topics_at(table, version)).flatten();
-        let findings = Findings::of(table, &self.part, &check);
-        Some(Comparison { check, version, known_topics, findings })
+        let topic_check = TopicCheck::of(table, &self.part, &check);
+        Some(Comparison { check, version, known_topics, topic_check })
     }
 
     /// Expresses the parsed topics as a difference from `table`.

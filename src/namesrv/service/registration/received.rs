@@ -3,9 +3,9 @@
 
 use super::Registrar;
 use super::digest_cache::InProgress;
-use super::findings::Findings;
 use super::leader_digests;
 use super::parsed::{Comparison, KnownTopics, ParsedRegistration};
+use super::topic_check::TopicCheck;
 use crate::namesrv::service::is_key_too_long;
 use crate::namesrv::service::tally::{Count, Tally};
 use crate::remoting::protocol::registration::{RegistrationHeader, inflated_bytes};
@@ -76,8 +76,8 @@ impl ReceivedRegistration {
     }
 
     /// Returns the digest, unless it must not be remembered.
-    pub(super) fn digest_without_doubt(&self, findings: Findings) -> Option<u128> {
-        (!findings.leave_doubt()).then(|| self.digest())
+    pub(super) fn digest_without_doubt(&self, topic_check: TopicCheck) -> Option<u128> {
+        (!topic_check.leave_doubt()).then(|| self.digest())
     }
 
     /// Returns the current group version if the digest is recorded as a no-op at that version.
@@ -105,7 +105,7 @@ impl ReceivedRegistration {
     }
 
     /// Reports the body as in progress to other nodes until the returned guard is dropped.
-    pub(super) fn begin(&self, registrar: &Registrar) -> InProgress {
+    pub(super) fn mark_in_progress(&self, registrar: &Registrar) -> InProgress {
         registrar.digests.begin(self.digest())
     }
 
@@ -221,7 +221,7 @@ impl ReceivedRegistration {
                 continue;
             };
             if comparison.check == RegistrationCheck::Unchanged {
-                let digest = self.digest_without_doubt(comparison.findings);
+                let digest = self.digest_without_doubt(comparison.topic_check);
                 let table = registrar.table();
                 let topics = comparison.known_topics.take();
                 registrar.digests.insert(&table, self.key(), digest, comparison.version, topics);
@@ -231,8 +231,8 @@ impl ReceivedRegistration {
     }
 
     /// Caches the digest of a registration that changes nothing at this group version.
-    pub(super) fn remember_digest(&self, registrar: &Registrar, version: Position, findings: Findings) {
-        let digest = self.digest_without_doubt(findings);
+    pub(super) fn remember_digest(&self, registrar: &Registrar, version: Position, topic_check: TopicCheck) {
+        let digest = self.digest_without_doubt(topic_check);
         registrar.digests.insert(&registrar.table(), self.key(), digest, version, None);
     }
 
@@ -244,7 +244,7 @@ impl ReceivedRegistration {
         position: Position,
         parsed: &Arc<ParsedRegistration>,
         sets_all_topics: bool,
-        findings: Findings,
+        topic_check: TopicCheck,
     ) {
         let topics = if sets_all_topics {
             parsed.known_topics(position)
@@ -258,7 +258,7 @@ impl ReceivedRegistration {
         registrar.digests.insert(
             &table,
             &self.header.key,
-            self.digest_without_doubt(findings),
+            self.digest_without_doubt(topic_check),
             position,
             topics,
         );

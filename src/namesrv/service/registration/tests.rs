@@ -195,8 +195,8 @@ fn round_with_fewer_topics_than_the_table_leaves_a_doubt() {
         ("k l v2", false, false),
         ("b v2", false, false),
     ] {
-        let findings = parse(body).compare(&world.table).unwrap().findings;
-        assert_eq!((findings.lists_all, findings.leave_doubt()), (lists_all, leaves_doubt), "{body}");
+        let topic_check = parse(body).compare(&world.table).unwrap().topic_check;
+        assert_eq!((topic_check.lists_all, topic_check.leave_doubt()), (lists_all, leaves_doubt), "{body}");
     }
 }
 

@@ -4,8 +4,8 @@ mod reconcile;
 mod reply;
 
 use super::Registrar;
-use super::findings::Findings;
 use super::received::ReceivedRegistration;
+use super::topic_check::TopicCheck;
 use crate::liveness::{RegistrationStatus, Strength};
 use crate::namesrv::handlers::replies;
 use crate::namesrv::service::sender::Sender;
@@ -33,10 +33,10 @@ pub(in crate::namesrv::service) struct Arrival {
 /// Starts processing a registration.
 pub(in crate::namesrv::service) fn begin(registrar: &Arc<Registrar>, arrival: Arrival) -> Progress {
     let Arrival { sender, header, body, options, deadline } = arrival;
-    let mut claims = sender.session.claims();
-    let was_settled = claims.is_settled(&registrar.table(), &header.key);
-    let tally = claims.begin(&header.key, sender.number).filter(|_| header.id == Some(MASTER_ID));
-    drop(claims);
+    let mut accepted = sender.session.accepted();
+    let was_settled = accepted.is_settled(&registrar.table(), &header.key);
+    let tally = accepted.note_arrival(&header.key, sender.number).filter(|_| header.id == Some(MASTER_ID));
+    drop(accepted);
     let pending = PendingRegistration {
         registrar: Arc::clone(registrar),
         must_parse: sender.session.take_ask_to_register() || tally.is_some(),
@@ -91,7 +91,7 @@ struct PendingRegistration {
 /// Results of the last comparison with the table. The connection records them if the registration is accepted.
 #[derive(Default)]
 struct Conclusion {
-    findings: Findings,
+    topic_check: TopicCheck,
     tally: Option<Tally>,
     /// The routed topics that the master lacks, if this registration has settled that.
     kept: Option<Vec<Name>>,
@@ -119,7 +119,7 @@ impl PendingRegistration {
         if let Err(reply) = self.received.check_crc() {
             return self.refuse(reply);
         }
-        let _in_progress = self.received.begin(&self.registrar);
+        let _in_progress = self.received.mark_in_progress(&self.registrar);
         self.parse_and_apply().await
     }
 
@@ -164,7 +164,7 @@ impl PendingRegistration {
         let is_replaced = table.live(key).is_some_and(|live| {
             (&live.broker, live.id) == (&sent.broker, sent.id) && live.data_version != sent.data_version
         });
-        if is_replaced && self.sender.claim(key).is_some_and(|last| last.digest == digest) {
+        if is_replaced && self.sender.last_accepted(key).is_some_and(|last| last.digest == digest) {
             let session = &self.sender.session;
             self.registrar.twins.note(key, digest, session.ip, (session.id, self.sender.number));
         }

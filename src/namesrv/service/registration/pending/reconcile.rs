@@ -5,9 +5,9 @@ use crate::liveness::Strength;
 use crate::namesrv::handlers::replies;
 use crate::namesrv::service::proposer::refuse_late;
 use crate::namesrv::service::registration::decision::{Situation, Step, decide};
-use crate::namesrv::service::registration::findings::Findings;
 use crate::namesrv::service::registration::parsed::ParsedRegistration;
 use crate::namesrv::service::registration::received::ReceivedRegistration;
+use crate::namesrv::service::registration::topic_check::TopicCheck;
 use crate::namesrv::service::tally::Count;
 use crate::remoting::protocol::Reply;
 use raft::RequestError;
@@ -34,18 +34,18 @@ impl PendingRegistration {
         let (mut at_leader, mut has_invalidated) = (None, false);
         loop {
             let comparison = self.received.compare(&self.registrar, parsed, self.deadline).await?;
-            let (version, mut findings) = (comparison.version, comparison.findings);
+            let (version, mut topic_check) = (comparison.version, comparison.topic_check);
             let Count { tally, unlisted, unmapped, kept, keeps_the_rest } =
-                self.count(findings, parsed).await?;
+                self.count(topic_check, parsed).await?;
             if keeps_the_rest && comparison.check == RegistrationCheck::Unchanged {
                 // Another tally would end the same way until the body or the group changes.
-                findings.lacks_topics = false;
-                self.received.remember_digest(&self.registrar, version, findings);
+                topic_check.lacks_topics = false;
+                self.received.remember_digest(&self.registrar, version, topic_check);
             }
-            let kept = if findings.lists_all { Some(Vec::new()) } else { kept };
+            let kept = if topic_check.lists_all { Some(Vec::new()) } else { kept };
             let data_version = parsed.registration().data_version;
-            self.conclusion = Conclusion { findings, tally, kept, data_version, is_late: false };
-            self.has_restored_topic |= findings.restores_topic;
+            self.conclusion = Conclusion { topic_check, tally, kept, data_version, is_late: false };
+            self.has_restored_topic |= topic_check.restores_topic;
             let is_drop_due = !unlisted.is_empty() || !unmapped.is_empty();
             let step = decide(
                 comparison,
@@ -109,10 +109,11 @@ impl PendingRegistration {
         }
     }
 
-    async fn count(&self, findings: Findings, parsed: &Arc<ParsedRegistration>) -> Result<Count, Reply> {
-        let opens = findings.lacks_topics
-            && !(Bug::TallyNeedsReconnect.is_on() && self.sender.claim(self.received.key()).is_some());
-        if findings.lists_all || (self.tally.is_none() && !opens) {
+    async fn count(&self, topic_check: TopicCheck, parsed: &Arc<ParsedRegistration>) -> Result<Count, Reply> {
+        let opens = topic_check.lacks_topics
+            && !(Bug::TallyNeedsReconnect.is_on()
+                && self.sender.last_accepted(self.received.key()).is_some());
+        if topic_check.lists_all || (self.tally.is_none() && !opens) {
             return Ok(Count::default());
         }
         ReceivedRegistration::count(&self.registrar, self.tally.clone(), parsed).await
@@ -129,8 +130,8 @@ impl PendingRegistration {
         match outcome {
             Outcome::Conflict { .. } => self.registrar.counters.conflicts.add_one(),
             Outcome::Done { changed: true } => {
-                let findings = self.conclusion.findings;
-                self.received.remember(&self.registrar, position, parsed, sets_all_topics, findings).await;
+                let topic_check = self.conclusion.topic_check;
+                self.received.remember(&self.registrar, position, parsed, sets_all_topics, topic_check).await;
             }
             _ => {}
         }
@@ -147,7 +148,7 @@ impl PendingRegistration {
             self.registrar.flapping.check(key, &difference);
         }
         self.registrar.counters.differences.add_one();
-        let change = match self.received.digest_without_doubt(self.conclusion.findings) {
+        let change = match self.received.digest_without_doubt(self.conclusion.topic_check) {
             Some(digest) => Change::RegisterBrokerWithDigest(difference, digest),
             None => Change::RegisterBroker(difference),
         };

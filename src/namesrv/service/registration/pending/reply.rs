@@ -1,10 +1,10 @@
-//! Ends a registration: its reply, and the claim, counters and logs that go with it.
+//! Ends a registration: its reply, and the record, counters and logs that go with it.
 
 use super::{Conclusion, PendingRegistration};
 use crate::controller;
 use crate::namesrv::event_log::describe_conflict;
 use crate::namesrv::handlers::{ReplyShape, broker, replies};
-use crate::namesrv::service::claims::Claim;
+use crate::namesrv::service::accepted::AcceptedRegistration;
 use crate::namesrv::service::reader::charged;
 use crate::namesrv::service::registration::parsed::ParsedRegistration;
 use crate::namesrv::service::{Progress, with_revision};
@@ -32,11 +32,16 @@ impl PendingRegistration {
             self.record_kept_topics(&table);
         }
         if let Some(live) = table.live(self.received.key()).filter(|_| !self.conclusion.is_late) {
-            self.record_claim(live, revision);
+            self.record_accepted(live, revision);
         }
         if self.received.is_of_master() && !self.conclusion.is_late {
             let (broker, address) = (self.received.broker(), &self.received.key().address);
-            self.registrar.controller.note_claim(&table, broker, address, controller::Claim::Master);
+            self.registrar.controller.note_registered_role(
+                &table,
+                broker,
+                address,
+                controller::RegisteredRole::Master,
+            );
         }
         let key = self.received.key();
         let reply = match self.registrar.controller.source_for(&table, self.received.broker(), &key.address) {
@@ -58,35 +63,42 @@ impl PendingRegistration {
         }
     }
 
-    fn record_claim(&mut self, live: &BrokerLiveInfo, revision: u64) {
+    fn record_accepted(&mut self, live: &BrokerLiveInfo, revision: u64) {
         let (key, digest) = (self.received.key(), self.received.digest());
-        let Conclusion { findings, tally, .. } = std::mem::take(&mut self.conclusion);
+        let Conclusion { topic_check, tally, .. } = std::mem::take(&mut self.conclusion);
         // A broker sends the same bytes twice in a row only with all of its topics.
-        let is_whole = findings.lists_all || self.sender.claim(key).is_some_and(|last| last.digest == digest);
-        let is_settled = (is_whole && !findings.leave_doubt() && !self.has_restored_topic)
-            || (Bug::SecondTableIsIgnored.is_on() && findings.mismatch.is_some() && self.was_settled);
+        let is_whole =
+            topic_check.lists_all || self.sender.last_accepted(key).is_some_and(|last| last.digest == digest);
+        let is_settled = (is_whole && !topic_check.leave_doubt() && !self.has_restored_topic)
+            || (Bug::SecondTableIsIgnored.is_on() && topic_check.mismatch.is_some() && self.was_settled);
         let state_version = Some(live.data_version.state_version);
-        let claim =
-            Claim { number: self.sender.number, id: live.id, state_version, revision, digest, is_settled };
+        let last = AcceptedRegistration {
+            number: self.sender.number,
+            id: live.id,
+            state_version,
+            revision,
+            digest,
+            is_settled,
+        };
         // Release the old tally's charge first.
         self.tally = None;
         let tally =
             tally.filter(|_| !is_settled).and_then(|tally| tally.charged(&self.registrar.tallied_names));
-        self.sender.session.record_claim(key, claim, tally);
+        self.sender.session.record_accepted(key, last, tally);
     }
 
     pub(super) fn refused_by_table(self, outcome: &Outcome, parsed: &ParsedRegistration) -> Progress {
         if *outcome == Outcome::Outdated {
-            let claim = parsed.registration();
-            if claim.id == MASTER_ID
+            let sent = parsed.registration();
+            if sent.id == MASTER_ID
                 && let Some(why) =
-                    self.registrar.controller.explain_rejected_master(&claim.broker, &claim.address)
+                    self.registrar.controller.explain_rejected_master(&sent.broker, &sent.address)
             {
                 return self.refuse(Reply::error(why));
             }
-            if claim.id != MASTER_ID {
-                let (table, slave) = (self.registrar.table(), controller::Claim::Slave);
-                self.registrar.controller.note_claim(&table, &claim.broker, &claim.address, slave);
+            if sent.id != MASTER_ID {
+                let (table, slave) = (self.registrar.table(), controller::RegisteredRole::Slave);
+                self.registrar.controller.note_registered_role(&table, &sent.broker, &sent.address, slave);
             }
             self.registrar.counters.outdated.add_one();
             self.log_holder(parsed.registration().id);
@@ -118,7 +130,7 @@ impl PendingRegistration {
     pub(super) fn finish(self, reply: Reply) -> Progress {
         self.registrar.proposer.record_answer(&self.sender);
         if self.conclusion.is_late && !self.sender.is_oneway {
-            self.sender.session.claims().answer_late(self.received.key(), self.sender.number);
+            self.sender.session.accepted().answer_late(self.received.key(), self.sender.number);
         }
         let unknown = self.unknown.filter(|_| reply.code != result::SUCCESS);
         Progress::Done(unknown.map_or(reply, |error| replies::of_failed_write(&error)))

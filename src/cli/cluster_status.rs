@@ -30,16 +30,16 @@ struct ClusterReport<'a> {
 }
 
 /// The merged cluster view, and the failures of the addresses that did not respond.
-pub(crate) struct Survey {
+pub(crate) struct ClusterStatus {
     pub(crate) cluster: ClusterView,
     /// The HTTP addresses of the cluster's nodes that were asked directly, the most up-to-date first.
     pub(super) reporters: Vec<String>,
     unanswered: Vec<Failure>,
 }
 
-impl Survey {
+impl ClusterStatus {
     /// Queries all addresses concurrently. Fails if none responds.
-    pub(crate) async fn take(target: &Target, hash: bool) -> Result<Self, Failure> {
+    pub(crate) async fn collect(target: &Target, hash: bool) -> Result<Self, Failure> {
         let timeout = if hash { target.timeout_or(HASH_TIMEOUT) } else { target.timeout() };
         let query = StatusQuery { hash, timeout };
         let mut reports = Vec::new();

@@ -9,7 +9,7 @@ use storage::route_info::RegistrationCheck;
 
 /// The default describes a body that was recognized by its digest.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Findings {
+pub(super) struct TopicCheck {
     pub(super) mismatch: Option<Mismatch>,
     /// The body has a single topic.
     pub(super) is_increment: bool,
@@ -21,7 +21,7 @@ pub(super) struct Findings {
     pub(super) restores_topic: bool,
 }
 
-impl Findings {
+impl TopicCheck {
     pub(super) fn of(table: &RouteInfo, body: &PartialRegistration, check: &RegistrationCheck) -> Self {
         let sent = &body.registration;
         let difference = match check {

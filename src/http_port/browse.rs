@@ -10,6 +10,7 @@ use crate::node::RunningNode;
 use axum::Router;
 use axum::extract::{Query, State};
 use axum::response::Response;
+use raft::Node;
 use raft::util::join_all;
 use serde::Serialize;
 use serde_json::Value;
@@ -22,37 +23,38 @@ use tokio::time::Instant;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) fn router(running: RunningNode, own: NodeSettings) -> Router {
-    let one =
-        |running: RunningNode, lookup: Lookup| read_local(running.clone(), move |_| lookup.answer(&running));
+    let one = |running: RunningNode, lookup: Lookup| {
+        read_local(running.node.clone(), move |_| lookup.answer(&running))
+    };
     Router::new()
         .serve(&routes::REQUESTS, |State(running), Query(query)| all(running, Lookup::Requests(query)))
-        .serve(&routes::CHANGES, |State(running), Query(query)| {
-            read_local(running, move |table| lists::changes(table, &query))
+        .serve(&routes::CHANGES, |State(running): State<RunningNode>, Query(query)| {
+            read_local(running.node, move |table| lists::changes(table, &query))
         })
-        .serve(&routes::KV_ENTRIES, |State(running), Query(query)| {
-            read_local(running, move |table| lists::kv(table, &query))
+        .serve(&routes::KV_ENTRIES, |State(running): State<RunningNode>, Query(query)| {
+            read_local(running.node, move |table| lists::kv(table, &query))
         })
         .serve(&routes::TOPICS, move |State(running), Query(query)| one(running, Lookup::Topics(query)))
         .serve(&routes::LOST_TOPICS, |State(running): State<RunningNode>, Query(query)| {
-            read_local(running.clone(), move |table| {
+            read_local(running.node.clone(), move |table| {
                 lists::lost_topics(table, &running.routeless(table), &query)
             })
         })
         .serve(&routes::ROUTE, move |State(running), Query(query)| one(running, Lookup::Route(query)))
         .serve(&routes::CLUSTER_TOPICS, |State(running), Query(query)| all(running, Lookup::Topics(query)))
         .serve(&routes::CLUSTER_ROUTE, |State(running), Query(query)| all(running, Lookup::Route(query)))
-        .serve(&routes::SETTINGS, move |State(running)| {
-            read_local(running, move |table| super::settings::list(table, &own))
+        .serve(&routes::SETTINGS, move |State(running): State<RunningNode>| {
+            read_local(running.node, move |table| super::settings::list(table, &own))
         })
         .with_state(running)
 }
 
 /// Reads the local tables on a background thread: a search scans a whole table, and must not delay lookups.
 async fn read_local<T: Serialize>(
-    running: RunningNode,
+    node: Node,
     read: impl FnOnce(&RouteInfo) -> T + Send + 'static,
 ) -> Response {
-    replies::json(move || read(&running.node.table())).await
+    replies::json(move || read(&node.table())).await
 }
 
 /// Queries all members concurrently.

@@ -29,7 +29,7 @@ pub(super) async fn show(
 
 fn fleet(running: &RunningNode, table: &RouteInfo, seen: &Observations, query: &FleetQuery) -> FleetView {
     let mut groups = groups(running, table, seen);
-    let scans = running.scans.of(table);
+    let scans = running.reported.scans.of(table);
     let unwritable_topics = scans.unwritable_topics(table).clone();
     let healthy = unwritable_topics.count == 0
         && groups.iter().flat_map(|group| &group.marks).all(|mark| mark.is_healthy());
@@ -121,5 +121,5 @@ pub(crate) async fn observe(running: &RunningNode) -> Observations {
 }
 
 pub(crate) fn groups(running: &RunningNode, table: &RouteInfo, seen: &Observations) -> Vec<GroupHealth> {
-    health::groups(table, &running.scans.of(table), seen, running.runtime.unix_ms())
+    health::groups(table, &running.reported.scans.of(table), seen, running.runtime.unix_ms())
 }

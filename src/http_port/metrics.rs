@@ -367,8 +367,8 @@ fn registrations(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::Resu
         c.implausible_addresses.get(),
     )?;
     let conflicts = [
-        ("address", &running.conflicts.address),
-        ("cluster", &running.conflicts.cluster),
+        ("address", &running.counters.conflicts.address),
+        ("cluster", &running.counters.conflicts.cluster),
         ("state_version", &c.outdated),
     ];
     out.counted(
@@ -413,9 +413,9 @@ fn liveness(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::Result {
         "min_broker_id_notices",
         "Notifications due because the lowest broker id changed",
         None,
-        running.notices.due.get(),
+        running.counters.notices.due.get(),
     )?;
-    let notices = [("sent", &running.notices.sent), ("failed", &running.notices.failed)];
+    let notices = [("sent", &running.counters.notices.sent), ("failed", &running.counters.notices.failed)];
     out.counted(
         "min_broker_id_notice_sends",
         "Notifications of a changed lowest broker id sent to brokers, by result",

@@ -40,7 +40,7 @@ pub(super) async fn config(State(running): State<RunningNode>) -> Json<ConfigVie
     let table = running.node.table();
     let mut cluster = table.setting_values();
     cluster.retain(|key, _| Settings::kind(key) != SettingKind::WithoutEffect);
-    let mut node = running.shown_settings.as_ref().clone();
+    let mut node = running.reported.shown_settings.clone();
     node.extend(AccessPolicy::properties(&running.server.access().policy(&table)));
     Json(ConfigView { node, cluster })
 }

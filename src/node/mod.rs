@@ -20,4 +20,5 @@ pub(crate) mod status;
 pub(crate) use addresses::Advertised;
 pub use error::RunError;
 pub use listeners::Listeners;
+pub(crate) use running::Reported;
 pub use running::RunningNode;

@@ -34,8 +34,6 @@ pub struct RunningNode {
     pub http_address: Option<SocketAddr>,
     /// The configured addresses to publish.
     pub(crate) advertised: Arc<Advertised>,
-    /// The most recent sample of free disk space.
-    pub(crate) disk_free_bytes: watch::Receiver<Option<u64>>,
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) brokers: Arc<dyn Brokers>,
     pub(crate) snapshots: Arc<dyn Snapshots>,
@@ -46,8 +44,6 @@ pub struct RunningNode {
     pub(crate) backups: Arc<Semaphore>,
     /// Whether the node runs as a Kubernetes pod.
     pub(crate) is_pod: bool,
-    /// The settings of this node, as `serve -p` prints them.
-    pub shown_settings: Arc<BTreeMap<&'static str, String>>,
     /// The Raft node.
     pub node: raft::Node,
     /// Executes requests.
@@ -56,13 +52,29 @@ pub struct RunningNode {
     pub server: Server,
     /// Tracks which brokers are alive.
     pub liveness: Liveness,
-    /// Counts the min-broker-id notifications that this node sent.
+    /// What this node has sent and applied.
+    pub counters: Arc<NodeCounters>,
+    pub(crate) reported: Arc<Reported>,
+}
+
+/// The counters that belong to no single component.
+#[derive(Debug, Default)]
+pub struct NodeCounters {
+    /// The min-broker-id notifications that this node sent.
     pub notices: Arc<NoticeCounters>,
-    /// Counts the controller's notifications that this node sent.
+    /// The controller's notifications that this node sent.
     pub(crate) role_notices: Arc<NoticeCounters>,
-    /// Counts the conflicts between brokers that this node applied.
-    pub conflicts: Arc<ConflictCounters>,
-    pub(crate) scans: Arc<LastScans>,
+    /// The conflicts between brokers that this node applied.
+    pub(crate) conflicts: Arc<ConflictCounters>,
+}
+
+/// What only reports read.
+pub(crate) struct Reported {
+    /// The most recent sample of free disk space.
+    pub(crate) disk_free_bytes: watch::Receiver<Option<u64>>,
+    /// The settings of this node, as `serve -p` prints them.
+    pub(crate) shown_settings: BTreeMap<&'static str, String>,
+    pub(crate) scans: LastScans,
     pub(crate) lost_topics: Arc<LostTopicsMemory>,
 }
 
@@ -143,7 +155,7 @@ impl RunningNode {
 
     /// Returns the topics that have lost their last route with a broker.
     pub(crate) fn routeless(&self, table: &RouteInfo) -> Arc<Routeless> {
-        self.lost_topics.current(table, self.runtime.unix_ms())
+        self.reported.lost_topics.current(table, self.runtime.unix_ms())
     }
 
     /// Where clients and operators reach this node.

@@ -85,7 +85,7 @@ impl RunningNode {
             client_address: Some(addresses.client.to_string()),
             http_address: addresses.http.as_deref().map(str::to_owned),
             drained: self.server.is_drained(),
-            disk_free_bytes: *self.disk_free_bytes.borrow(),
+            disk_free_bytes: *self.reported.disk_free_bytes.borrow(),
             snapshot_age_seconds: self.snapshots.latest().map(|meta| now.saturating_sub(meta.unix_ms) / 1000),
             ..StatusView::new(&self.node.status(), &Readiness::new(self, &verdict), guard, &table)
         };

@@ -10,8 +10,9 @@ use crate::config::NodeConfig;
 use crate::controller::Brokers;
 use crate::limits::{BACKUPS_MAX, PROBED_BROKERS_MAX};
 use crate::liveness::{self, Liveness, ProbeOptions};
+use crate::namesrv::health::LastScans;
 use crate::namesrv::service::{Service, ServiceOptions};
-use crate::node::{RunError, RunningNode, peer_queries};
+use crate::node::{Reported, RunError, RunningNode, peer_queries};
 use crate::rocketmq_port::{ClientPort, Server};
 use crate::security::credentials::Credentials;
 use raft::{Member, PeerNetwork};
@@ -137,7 +138,6 @@ pub(crate) async fn assemble(
         peer_address,
         http_address: machine.http_address,
         advertised: Arc::new(config.advertised.clone()),
-        disk_free_bytes: machine.disk_free_bytes,
         snapshots,
         runtime,
         backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
@@ -146,12 +146,13 @@ pub(crate) async fn assemble(
         service,
         liveness,
         is_pod: !config.pod_name.is_empty(),
-        shown_settings: Arc::new(config.shown_settings.clone()),
-        notices: Arc::default(),
-        role_notices: Arc::default(),
-        conflicts: Arc::default(),
-        scans: Arc::default(),
-        lost_topics: Arc::default(),
+        counters: Arc::default(),
+        reported: Arc::new(Reported {
+            disk_free_bytes: machine.disk_free_bytes,
+            shown_settings: config.shown_settings.clone(),
+            scans: LastScans::default(),
+            lost_topics: Arc::default(),
+        }),
         node,
     };
     let mut background = BackgroundTasks::of_node(&running, config, questions, outbox);

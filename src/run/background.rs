@@ -38,7 +38,7 @@ impl BackgroundTasks {
     ) -> Self {
         let (node, service) = (&running.node, Arc::clone(&running.service));
         let (min_broker_ids, following) =
-            min_broker_id::follow(node, running.liveness.clone(), Arc::clone(&running.notices));
+            min_broker_id::follow(node, running.liveness.clone(), Arc::clone(&running.counters.notices));
         let mut tasks = Self::new(node);
         tasks.spawn("readiness and controller", async move { service.follow().await });
         tasks.spawn("min-broker-id changes", following);
@@ -52,8 +52,8 @@ impl BackgroundTasks {
             "event log",
             event_log::log_events(
                 node.clone(),
-                Arc::clone(&running.conflicts),
-                Arc::clone(&running.lost_topics),
+                Arc::clone(&running.counters.conflicts),
+                Arc::clone(&running.reported.lost_topics),
             ),
         );
         tasks.spawn("KV sizes", event_log::log_kv_sizes(node.clone()));
@@ -67,8 +67,8 @@ impl BackgroundTasks {
         }
         let roles = stream::poll_fn(move |cx| roles.poll_recv(cx));
         let min_broker_ids = min_broker_id::all_requests(min_broker_ids);
-        tasks.spawn_sender("min-broker-id", min_broker_ids, &running.notices, running, config);
-        tasks.spawn_sender("role", roles, &running.role_notices, running, config);
+        tasks.spawn_sender("min-broker-id", min_broker_ids, &running.counters.notices, running, config);
+        tasks.spawn_sender("role", roles, &running.counters.role_notices, running, config);
         tasks
     }
 

@@ -37,7 +37,8 @@ pub(super) fn write(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::R
         elections.map(|(reason, count)| (reason.code().to_owned(), count.get())),
     )?;
     out.counter("controller_heartbeats", "Controller heartbeats received", None, counters.heartbeats.get())?;
-    let sends = [("sent", &running.role_notices.sent), ("failed", &running.role_notices.failed)];
+    let sends =
+        [("sent", &running.counters.role_notices.sent), ("failed", &running.counters.role_notices.failed)];
     out.counted(
         "controller_notice_sends",
         "Notifications of an election sent to brokers, by result",

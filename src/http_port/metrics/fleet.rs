@@ -24,7 +24,7 @@ pub(super) fn write(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::R
         "mark",
         marks.map(count),
     )?;
-    let scans = running.scans.of(table);
+    let scans = running.reported.scans.of(table);
     let in_zones: usize = scans.stranded_zones(table).iter().map(|zone| zone.topics.count).sum();
     let topics = [("all", scans.unwritable_topics(table).count), ("zone", in_zones)];
     out.gauges(

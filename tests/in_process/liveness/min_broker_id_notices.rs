@@ -98,7 +98,7 @@ async fn enable_notices(node: &Node) {
 
 /// Returns the number of notices that the nodes have queued since they started.
 fn notices_queued(nodes: &[Node]) -> u64 {
-    nodes.iter().map(|node| node.running.notices.due.get()).sum()
+    nodes.iter().map(|node| node.running.counters.notices.due.get()).sum()
 }
 
 /// Returns the time at which any node first applies the broker's removal.
@@ -198,7 +198,7 @@ async fn unresponsive_brokers_block_neither_writes_nor_other_notices() {
         stay.push(join(&nodes[0], &member).await);
     }
     enable_notices(&nodes[0]).await;
-    let failed = || nodes.iter().map(|node| node.running.notices.failed.get()).sum::<u64>();
+    let failed = || nodes.iter().map(|node| node.running.counters.notices.failed.get()).sum::<u64>();
     let connection = join(&nodes[1], &lowest).await;
     let joined = Instant::now();
     assert_eq!(notice_fields(&two.next().await).1, 0);

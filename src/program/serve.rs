@@ -104,7 +104,7 @@ fn unquoted<T>(parse: fn(&str) -> Result<T, String>) -> impl Fn(&str) -> Result<
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     crate::tools::child::exit_with_parent();
     let log_format = args.log_format;
-    serve(args).await.map_err(|failure| Failure { log_format, ..failure })
+    Box::pin(serve(args)).await.map_err(|failure| Failure { log_format, ..failure })
 }
 
 async fn serve(args: Args) -> Result<(), Failure> {

@@ -5,11 +5,11 @@ use storage::outcome::ConflictKind;
 
 /// Conflicts applied by this process, for metrics.
 #[derive(Debug, Default)]
-pub struct ConflictCounters {
+pub(crate) struct ConflictCounters {
     /// Two live addresses with the same broker name and id.
-    pub address: Counter,
+    pub(crate) address: Counter,
     /// One broker group in two clusters.
-    pub cluster: Counter,
+    pub(crate) cluster: Counter,
 }
 
 impl ConflictCounters {

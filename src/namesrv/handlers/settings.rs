@@ -13,7 +13,7 @@ use storage::settings::{SettingKind, Settings};
 
 /// The path settings of Java's nameserver. They have no effect here: code 319 reports them, and no request
 /// may change them.
-pub const JAVA_PATHS: [&str; 3] = ["configStorePath", "kvConfigPath", "rocketmqHome"];
+pub(crate) const JAVA_PATHS: [&str; 3] = ["configStorePath", "kvConfigPath", "rocketmqHome"];
 /// The key of the cluster's ID in [`NodeSettings::addresses`].
 pub(crate) const CLUSTER_ID_KEY: &str = "clusterId";
 /// The setting that lists additional keys that no request may change.
@@ -93,7 +93,7 @@ fn is_always_black_listed(key: &str) -> bool {
 /// settings are dropped with a warning, and apply ignores unknown keys and invalid values. As in Java, the
 /// request still succeeds; a remark lists the keys that had no effect.
 #[must_use]
-pub fn update(properties: Vec<(Name, Name)>, node: &NodeSettings) -> Plan<'static> {
+pub(crate) fn update(properties: Vec<(Name, Name)>, node: &NodeSettings) -> Plan<'static> {
     if properties.iter().any(|(key, _)| node.is_black_listed(key)) {
         return Plan::Reply(Reply::refused(NO_PERMISSION, remarks::BLACK_LISTED));
     }
@@ -159,7 +159,7 @@ fn ignored(of_node: &[(Name, Name)], others: &[(Name, Name)]) -> Option<String> 
 
 /// Handles GET_NAMESRV_CONFIG. Returns the replicated and node-local settings, sorted by key.
 #[must_use]
-pub fn get(table: &RouteInfo, node: &NodeSettings) -> Reply {
+pub(crate) fn get(table: &RouteInfo, node: &NodeSettings) -> Reply {
     let mut all: BTreeMap<&str, &str> = BTreeMap::new();
     let replicated = table.setting_values();
     all.extend(replicated.iter().map(|(key, text)| (*key, text.as_str())));

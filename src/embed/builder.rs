@@ -7,7 +7,7 @@ use crate::config::{
     Config, Flags, NODE_ID_KEY, POD_NAME_KEY, PropertiesFile, parse_listen, parse_replicated, settings,
 };
 use crate::node::backup_file;
-use crate::node::data_directory::{LockedDirectory, REVISION_BUMP, plan_cluster};
+use crate::node::data_directory::{LockedDirectory, plan_cluster};
 use crate::run::Launch;
 use raft::Member;
 use raft::util::on_thread;
@@ -161,8 +161,7 @@ impl NodeBuilder {
             let (head, mut table) =
                 read.map_err(|error| Error::Invalid(format!("cannot use {}: {error}", file.display())))?;
             table.forget_given_settings();
-            let cluster =
-                plan_cluster(head.cluster_id, table, member, REVISION_BUMP).map_err(Error::Invalid)?;
+            let cluster = plan_cluster(head.cluster_id, table, member, None).map_err(Error::Invalid)?;
             Ok::<_, Error>(LockedDirectory::empty(&config.node.data)?.begin_cluster(cluster)?)
         });
         restored.await.map_err(|error| Error::Failed(error.to_string()))?.map(|_| self)

@@ -2,7 +2,7 @@
 
 use super::report::Report;
 use crate::cli::Failure;
-use crate::node::data_directory::{LockedDirectory, REVISION_BUMP, plan_cluster};
+use crate::node::data_directory::{LockedDirectory, plan_cluster};
 use crate::util::advice::shell_word;
 use crate::util::paths;
 use raft::{Member, NewCluster};
@@ -17,9 +17,9 @@ pub(super) struct NewClusterArgs {
     /// Data directory of the new cluster's first node
     #[arg(long, value_name = "DIR")]
     pub(super) data: PathBuf,
-    /// Add this to the revision, so that it exceeds any that clients saw in the old cluster
-    #[arg(long, value_name = "N", default_value_t = REVISION_BUMP, value_parser = clap::value_parser!(u64).range(1..))]
-    bump_revision: u64,
+    /// Add this to the revision, so that it exceeds any that clients saw in the old cluster [default: the Unix time in milliseconds]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    bump_revision: Option<u64>,
     /// Print one JSON document
     #[arg(long)]
     pub(super) json: bool,

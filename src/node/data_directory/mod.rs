@@ -16,7 +16,7 @@ mod rehearsal;
 pub(crate) use inspection::{Inspection, LockedDirectory};
 
 pub(crate) use access::give_to_owner_of;
-pub(crate) use new_cluster::{REVISION_BUMP, plan_cluster};
+pub(crate) use new_cluster::plan_cluster;
 pub(crate) use own_files::{
     ADOPTED_FILE, GIVEN_SETTINGS_FILE, INHERITED_ACL_FILE, KV_IMPORTED_FILE, KV_PENDING_FILE,
     REPLACEMENT_FILE,

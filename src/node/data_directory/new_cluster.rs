@@ -29,20 +29,22 @@ use storage::{LogId, RouteInfo};
 /// The files that belong to a cluster, in the order they are moved out.
 const CLUSTER_FILES: [&str; 3] = [MARKER_FILE, LOG_DIR, SNAPSHOTS_DIR];
 
-/// By default, a new cluster's revision is this much higher, so that it exceeds any that clients saw in the old one.
-pub(crate) const REVISION_BUMP: u64 = 1_000_000_000;
+/// The least default bump, for a machine whose clock is not set.
+const REVISION_BUMP_MIN: u64 = 1_000_000_000;
 /// The highest initial revision: half of the integer range that JSON parsers represent exactly.
 const REVISION_MAX: u64 = 1 << 52;
 
-/// Plans a cluster whose revision is `bump` above that of the tables.
+/// Plans a cluster whose revision is `bump` above that of the tables, to exceed any that clients have seen. The default
+/// is the Unix time in milliseconds, so that a second restore of one backup also passes the revisions of the first.
 pub(crate) fn plan_cluster(
     former_id: u128,
     table: RouteInfo,
     member: Member,
-    bump: u64,
+    bump: Option<u64>,
 ) -> Result<NewCluster, String> {
     let old = table.revision().unwrap_or_default();
-    let index = old.index.saturating_add(bump);
+    let index =
+        old.index.saturating_add(bump.unwrap_or_else(|| SystemRuntime.unix_ms().max(REVISION_BUMP_MIN)));
     if index > REVISION_MAX {
         return Err(format!("the new revision exceeds {REVISION_MAX}"));
     }

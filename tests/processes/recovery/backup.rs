@@ -142,6 +142,20 @@ fn format_1_backup_is_restored() {
 }
 
 #[test]
+fn second_restore_of_a_file_passes_the_revisions_of_the_first() {
+    let restore = |data: &tempfile::TempDir| {
+        json_of(&["restore", FORMAT_1, "--json", "--data", data.path().to_str().unwrap()])["newRevision"]
+            .as_u64()
+    };
+    let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    restore(&first);
+    let node = Node::start(first.path(), &[]);
+    write(&node, &["kv", "put", "NS", "new", "written"]);
+    let seen = crate::process::status(&node)["revision"].as_u64().unwrap();
+    assert!(restore(&second) > Some(seen));
+}
+
+#[test]
 fn rejected_commands_change_no_files() {
     let dir = tempfile::tempdir().unwrap();
     let hosts = Hosts::new(dir.path());

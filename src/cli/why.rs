@@ -117,7 +117,7 @@ async fn audit(args: &Args) -> Result<(), Failure> {
             output::warning(&format!("the records of node {id} are missing: {why}"));
         }
         rows.extend(answer.into_iter().map(|r| {
-            let result = format!("{}: {} {}", r.verdict.text(), r.result, r.remark);
+            let result = format!("{}: {} {}", r.verdict.text(), r.result, r.remark).trim_end().to_owned();
             [time(r.unix_ms), id.to_string(), r.user, r.peer.to_string(), r.code, r.about, result]
         }));
     }

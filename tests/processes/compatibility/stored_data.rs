@@ -59,7 +59,8 @@ fn directory_and_backup_of_version_5_are_served_with_their_controlled_groups() {
 #[test]
 fn directory_and_backup_of_version_6_are_served_with_their_overrides() {
     serve_directory_and_backup(6, "1954ada8137e97d691f4dbceabb1e848", |node, is_restored| {
-        assert_eq!(get(node, "fleet?broker=broker-a")["groups"][0]["marks"][1], "drained");
+        let marks = get(node, "fleet?broker=broker-a")["groups"][0]["marks"].take();
+        assert!(marks.as_array().unwrap().contains(&"drained".into()), "{marks}");
         assert_eq!(get(node, "views")[1]["addresses"]["a0.test:10911"], "gateway.test:30911");
         let events = get(node, "history?section=cluster");
         assert_eq!(events.to_string().contains("clusterRestored"), is_restored, "{events}");

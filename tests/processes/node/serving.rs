@@ -63,7 +63,7 @@ fn json_log_honors_the_configured_level() {
     // Settings with default values are logged only at debug level.
     let port = format!(" listenPort={}", taken.local_addr().unwrap().port());
     assert!(
-        matches!(messages[..], [one] if one.contains(&port) && !one.contains("nodeId=1")),
+        matches!(messages[..], [start, _waiting] if start.contains(&port) && !start.contains("nodeId=1")),
         "{messages:#?}"
     );
     assert!(

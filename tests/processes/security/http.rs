@@ -282,10 +282,11 @@ fn with_tls_only_probes_and_the_address_list_stay_plaintext() {
 fn pod_that_could_not_query_its_peers_does_not_start() {
     let dir = tempfile::tempdir().unwrap();
     let pod = "-DpodName=ns-0 --members 1=a:1,2=b:1 -DinsecurePeers=true";
+    let own = Files(dir.path()).write("own", &Authority::new().issue("127.0.0.1"));
     for (flags, needed) in [
         ("--peer-listen 0.0.0.0:0", "httpListen"),
         ("--peer-listen 0.0.0.0:0 --http-listen 0.0.0.0:0", "--token-file"),
-        ("-DhttpTlsCertPath=a -DhttpTlsKeyPath=a", "--https"),
+        (&format!("-DhttpTlsCertPath={own} -DhttpTlsKeyPath={own}"), "--https"),
     ] {
         assert!(Files(dir.path()).refusal(&format!("{pod} {flags}")).contains(needed), "{flags}");
     }

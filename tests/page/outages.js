@@ -141,6 +141,7 @@ test('data that the node has since refused for lack of a token does not return',
   await intercept(t, ANY_DATA, (route) => route.fulfill({ status: 401 }));
   await warning('only with a token');
   await page.route(ANY_DATA, disconnect);
+  t.after(() => page.evaluate(() => sessionStorage.clear()));
   await page.getByLabel('Token').fill('any');
   await page.keyboard.press('Enter');
   await text('No data.');

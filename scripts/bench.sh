@@ -277,7 +277,8 @@ waits() {
   local launcher properties=(-Dtls.test.mode.enable=false "-Dtls.server.certPath=$work/cert.pem" "-Dtls.server.keyPath=$work/key.pem"
     -DmassEvictionGuard=false)
   launcher=(taskset -c "$(python3 -c 'import os; print(max(os.sched_getaffinity(0)))')")
-  openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=localhost -keyout "$work/key.pem" -out "$work/cert.pem" -quiet
+  openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=localhost -keyout "$work/key.pem" -out "$work/cert.pem" 2>"$work/openssl.out" \
+    || die "openssl makes no certificate: $(cat "$work/openssl.out")"
   for server in java ${before:+one_before} one; do scenario "$server" waits waits; done
 }
 

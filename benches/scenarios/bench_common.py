@@ -2,7 +2,6 @@
 
 import json
 import os
-import select
 import signal
 import socket
 import struct
@@ -170,12 +169,11 @@ def metric(address: str, name: str) -> float:
 def kill(pid: int) -> list[str]:
     """Kills a process, waits for it to exit, and returns its command line."""
     command = Path(f"/proc/{pid}/cmdline").read_text().split("\0")[:-1]
-    exited = os.pidfd_open(pid)
     os.kill(pid, signal.SIGKILL)
-    poll = select.poll()
-    poll.register(exited)
-    poll.poll()
-    os.close(exited)
+    # Not every build of Python has `os.pidfd_open`. A process has exited once it is gone, or a zombie without threads.
+    with suppress(FileNotFoundError, ProcessLookupError):
+        while not all(line in Path(f"/proc/{pid}/status").read_text() for line in ("State:\tZ", "Threads:\t1\n")):
+            time.sleep(0.001)
     return command
 
 

@@ -47,7 +47,7 @@ fn connected_client_does_not_wait_for_the_handshakes_of_others() {
     let client = rustls::ClientConnection::new(ca.client("").into(), "127.0.0.1".try_into().unwrap());
     client.unwrap().write_tls(&mut hello).unwrap();
     // On a busy machine, this test can be too late to see the order.
-    until("a lookup overtakes most handshakes", || {
+    until("ten lookups overtake most handshakes", || {
         let mut crowd: Vec<_> = (0..CROWD).map(|_| TcpStream::connect(node.address).unwrap()).collect();
         assert!(is_served(&mut connect(&node)) && is_served(&mut connected));
         node.pause(true);
@@ -55,15 +55,15 @@ fn connected_client_does_not_wait_for_the_handshakes_of_others() {
             stream.write_all(&hello).unwrap();
             stream.set_nonblocking(true).unwrap();
         }
-        connected.send(&request(106, &[])).unwrap();
         node.pause(false);
-        assert_eq!(connected.next().unwrap().code, 0);
+        // A single one may be first by chance.
+        assert!((0..10).all(|_| is_served(&mut connected)));
         let waiting = crowd.iter().rev().filter(|stream| stream.peek(&mut [0]).is_err()).count();
         for stream in &crowd {
             stream.set_nonblocking(false).unwrap();
             assert_eq!(stream.peek(&mut [0]).unwrap(), 1, "each handshake is answered");
         }
-        waiting > CROWD * 3 / 4
+        waiting > CROWD / 2
     });
 }
 

@@ -123,8 +123,9 @@ before=$(unit MainPID)
 check 'the package is upgraded' on_host apt-get install --yes /packages/2.deb
 check '  while the node runs on' prints "^$before$" unit MainPID
 check '  and keeps the settings' on_host grep -x nodeId=7 /etc/raft-namesrv/namesrv.properties
-check '  the check passes, as the README has it' prints '^node 7 would start' on_host systemd-run --quiet --pipe --collect --uid raft-namesrv \
+check '  the check passes, as the README has it' on_host systemd-run --collect --service-type oneshot --unit raft-namesrv-check --uid raft-namesrv \
   -p EnvironmentFile=-/etc/raft-namesrv/environment raft-namesrv serve --check --config /etc/raft-namesrv/namesrv.properties
+check '  and says so' eventually 10 prints 'node 7 would start' on_host journalctl --unit raft-namesrv-check --since -1min
 check 'the node is restarted' on_host systemctl restart raft-namesrv
 check '  and has the key' has_the_key
 check '  and takes the token' on_host raft-namesrv backup first.backup --token-file token

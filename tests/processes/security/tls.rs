@@ -198,16 +198,18 @@ fn large_frames_reach_a_slow_reader_and_disconnects_are_seen() {
         &topics.iter().map(String::as_str).collect::<Vec<_>>(),
     ));
     let list = connect(&node).call_ok(&request(206, &[])).body;
+    // Not the broker's connection, whose close after a slow response would count as a timeout.
+    let mut reader = connect(&node).with_tls(ca.client(""));
     // More than the socket buffers hold.
     for _ in 0..40 {
-        broker.send(&request(206, &[])).unwrap();
+        reader.send(&request(206, &[])).unwrap();
     }
     let mut received = 0;
     until("all lists arrive", || {
-        let response = broker.next().unwrap();
+        let response = reader.next().unwrap();
         // A list that has queued for too long gets SYSTEM_BUSY.
         if response.code == 2 {
-            broker.send(&request(206, &[])).unwrap();
+            reader.send(&request(206, &[])).unwrap();
         } else {
             assert!(response.body == list, "code {}, {} bytes", response.code, response.body.len());
             received += 1;

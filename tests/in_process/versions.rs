@@ -19,7 +19,7 @@ use tokio::time::Instant;
 const FORMER: ClusterVersion = ClusterVersion::NINTH;
 const NEXT: ClusterVersion = ClusterVersion::KNOWN;
 /// The highest cluster version that has fixtures.
-const NEWEST_FIXTURE: u8 = 9;
+const NEWEST_FIXTURE: u8 = 10;
 
 fn command(change: Change) -> Command {
     Command { origin: Origin::default(), change }
@@ -238,7 +238,7 @@ fn assert_fixture_state(table: &RouteInfo, version: u8) {
     if version >= 4 {
         assert_brokers(table);
         assert_topics(table);
-        assert_admin_state(table);
+        assert_admin_state(table, version);
     }
     if version >= 5 {
         assert_controlled_groups(table);
@@ -276,6 +276,23 @@ fn assert_fixture_state(table: &RouteInfo, version: u8) {
     if version >= 9 {
         assert_events_of_version_9(table);
     }
+    if version >= 10 {
+        assert_state_of_version_10(table);
+    }
+}
+
+/// The snapshot has the first operator, drain and access setting, and the log has the second of each.
+fn assert_state_of_version_10(table: &RouteInfo) {
+    let values = table.access_policy().unwrap().properties().map(|(_, value)| value);
+    assert_eq!(values, ["warn", "true", "127.0.0.0/8,::1/128,fd00::/8"]);
+    let reasons = table.history().into_iter().filter_map(|record| match &record.event {
+        Event::GroupChanged { change, .. } => Some(change.to_string()),
+        _ => None,
+    });
+    let reasons = reasons.collect::<Vec<_>>().join("\n");
+    assert!(reasons.contains("disk of olga") && reasons.contains("disk of pete"), "{reasons}");
+    let raised = Event::Cluster(Box::new(ClusterEvent::VersionRaised(ClusterVersion::TENTH)));
+    assert!(table.history_section(Section::Cluster).any(|record| record.event == raised));
 }
 
 /// One of each is in the snapshot, and one in the log. The snapshot also has a broker with its origin.
@@ -315,7 +332,8 @@ fn assert_history_sections(table: &RouteInfo, version: u8) {
         6 => (14, 6),
         7 => (14, 8),
         8 => (15, 11),
-        _ => (16, 15),
+        9 => (16, 15),
+        _ => (24, 15),
     };
     let events = |section| table.history_section(section).map(|record| &record.event);
     assert_eq!((events(Section::Admin).count(), events(Section::Removals).count()), expected);
@@ -402,7 +420,7 @@ fn assert_topics(table: &RouteInfo) {
     assert_eq!(mapping.current_ids, Some(BTreeMap::from([(0, 0), (1, 1)])));
 }
 
-fn assert_admin_state(table: &RouteInfo) {
+fn assert_admin_state(table: &RouteInfo, version: u8) {
     assert_eq!(table.kv_namespace("fixture").unwrap().len(), 46);
     let settings = table.settings().properties();
     assert_eq!([&settings["orderMessageEnable"], &settings["waitSecondsForService"]], ["true", "7"]);
@@ -414,13 +432,13 @@ fn assert_admin_state(table: &RouteInfo) {
             user.secrets.iter().map(|secret| str::from_utf8(secret.expose()).unwrap()).collect::<Vec<_>>(),
         )
     });
-    assert_eq!(
-        users.collect::<Vec<_>>(),
-        [
-            ("alice", Role::Admin, vec!["fixture-one", "fixture-two"]),
-            ("bob", Role::Broker, vec!["fixture-three"])
-        ]
-    );
+    let expected = [
+        ("alice", Role::Admin, vec!["fixture-one", "fixture-two"]),
+        ("bob", Role::Broker, vec!["fixture-three"]),
+        ("olga", Role::Operator, vec!["fixture-olga"]),
+        ("pete", Role::Operator, vec!["fixture-pete"]),
+    ];
+    assert_eq!(users.collect::<Vec<_>>(), expected[..if version >= 10 { 4 } else { 2 }]);
 
     assert_eq!(table.retired_nodes().collect::<Vec<_>>(), [RetireNode { node: 2, successor: None }]);
     assert!(table.addresses_of(1).is_some());

@@ -1,11 +1,12 @@
 //! The binary can read the data directory and backup of each cluster version from 4 on.
 //! `tests/in_process/versions.rs` checks their tables field by field.
 
-use super::{document, http, start};
+use super::{document, http, start, stdout};
 use crate::binary;
 use crate::process::{Node, until};
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::process::Command;
 use tempfile::TempDir;
 
@@ -91,6 +92,27 @@ fn directory_and_backup_of_version_9_are_served_with_their_history() {
     });
 }
 
+#[test]
+fn directory_and_backup_of_version_10_are_served_with_their_access_settings() {
+    serve_directory_and_backup(10, "71f277cf918467b5a24ebe8ff06d0615", |node, _| {
+        assert_eq!(get(node, "config")["cluster"]["writeNetworks"], "127.0.0.0/8,::1/128,fd00::/8");
+        let events = get(node, "history?about=broker-pete").to_string();
+        assert!(events.contains("disk of pete"), "{events}");
+    });
+}
+
+/// The fixture is that of node 3 after `replaceLostData`. The node does not start, as it would call its former peers.
+#[test]
+fn directory_of_a_node_that_has_replaced_itself_keeps_its_id() {
+    let dir = unpack("10-replacement");
+    let data = dir.path().join("data").display().to_string();
+    assert_eq!(document(&format!("verify {data}"))["stateHash"], "c8017fb96921699997478f5b467086d2");
+    let members = "1=127.0.0.1:9976,2=127.0.0.1:9977,3=127.0.0.1:9978";
+    let said =
+        stdout(&format!("serve --check --data {data} --node-id 3 --members {members} --listen 127.0.0.1:0"));
+    assert!(said.starts_with("node 103 would start"), "{said}");
+}
+
 /// Verifies both fixtures of a cluster version, and calls `check` with a ready node on each. Its second argument
 /// is true for the restored backup.
 fn serve_directory_and_backup(version: u32, state_hash: &str, check: impl Fn(&Node, bool)) {
@@ -108,7 +130,7 @@ fn serve_directory_and_backup(version: u32, state_hash: &str, check: impl Fn(&No
 }
 
 /// Returns a directory with the fixture of a cluster version in `data`.
-fn unpack(version: u32) -> TempDir {
+fn unpack(version: impl Display) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     let archive = format!("{}/tests/in_process/data/version-{version}.tar.gz", env!("CARGO_MANIFEST_DIR"));
     assert!(Command::new("tar").args(["-xzf", &archive, "-C"]).arg(dir.path()).status().unwrap().success());

@@ -7,24 +7,32 @@ use raft::{Alert, AlertKey, AppliedEntry};
 use raft_namesrv::test_kit::wire::RemotingCommand;
 use std::time::Duration;
 use storage::command::Name;
+use storage::outcome::Event;
 
 /// The last thing that a quiet cluster would not have done.
 #[derive(Default)]
-pub(crate) struct Noise(Option<(Moment, String)>);
+pub(crate) struct Noise {
+    last: Option<(Moment, String)>,
+    without_slaves: Option<Name>,
+}
 
 impl Noise {
-    pub(crate) fn listen(&mut self, now: Moment) {
-        self.0 = Some((now, "the last fault".into()));
+    pub(crate) fn listen(&mut self, now: Moment, without_slaves: Option<Name>) {
+        *self = Self { last: Some((now, "the last fault".into())), without_slaves };
     }
 
     pub(crate) fn made(&mut self, now: Moment, what: impl FnOnce() -> String) {
-        if let Some(last) = &mut self.0 {
+        if let Some(last) = &mut self.last {
             *last = (now, what());
         }
     }
 
     pub(crate) fn applied(&mut self, now: Moment, entry: &AppliedEntry) {
-        self.made(now, || format!("entry {} with {:?}", entry.id, entry.events));
+        // A dead slave stays until its timeout if no node has trusted its close.
+        let removes_dead_slave = |event: &Event| matches!(event, Event::BrokerRemoved { broker, id: 1.., .. } if self.without_slaves.as_ref() == Some(broker));
+        if entry.events.is_empty() || !entry.events.iter().all(removes_dead_slave) {
+            self.made(now, || format!("entry {} with {:?}", entry.id, entry.events));
+        }
     }
 
     /// Notes the response to a registration.
@@ -35,7 +43,7 @@ impl Noise {
     }
 
     pub(crate) fn check(&self, now: Moment, silent_for: Duration) -> Result<(), String> {
-        let (at, what) = self.0.as_ref().unwrap();
+        let (at, what) = self.last.as_ref().unwrap();
         if now < *at + silent_for { Err(format!("at {at:?} there was {what}")) } else { Ok(()) }
     }
 }
@@ -75,6 +83,8 @@ impl Causes {
             "one copy left, sends may be refused" | "heartbeat overdue" | "held by the eviction guard" => {
                 has_dead_slaves
             }
+            // They may have died before any restarted node heard them.
+            "state unknown" => has_dead_slaves,
             // That broker has stopped for good.
             "lost" | "no master" => self.is_within_the_hour && *broker == default_broker::NAME,
             // A process that returns with another address and id passes for a new one.

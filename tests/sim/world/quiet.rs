@@ -41,7 +41,7 @@ impl World {
                 Self::check_no_replaced_replica,
             )?;
         }
-        self.record.lock().noise.listen(self.now);
+        self.record.lock().noise.listen(self.now, without_slaves.clone());
         self.await_progress("after all brokers returned", limit)?;
         self.await_quiet(without_slaves.as_ref(), silent_for, true)?;
         self.await_check("in a quiet cluster", limit, |world| {

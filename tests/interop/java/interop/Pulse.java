@@ -1,6 +1,8 @@
 package interop;
 
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Consumer;
+import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
@@ -17,30 +19,49 @@ import org.apache.rocketmq.common.message.Message;
  */
 public final class Pulse {
     private static final long SEND_INTERVAL_MS = 50;
+    private static final int START_ATTEMPTS = 3;
     private static final AtomicLong NEXT = new AtomicLong();
 
     public static void main(String[] args) throws Exception {
         String topic = args[1];
+        Consumer<ClientConfig> configure = client -> {
+            client.setNamesrvAddr(args[0]);
+            if (args[2].equals("polling")) {
+                client.setPollNameServerInterval(1000);
+            }
+        };
+        startConsumer(topic, configure);
         DefaultMQProducer producer = new DefaultMQProducer("from_" + topic);
-        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer("of_" + topic);
-        producer.setNamesrvAddr(args[0]);
-        consumer.setNamesrvAddr(args[0]);
-        if (args[2].equals("polling")) {
-            producer.setPollNameServerInterval(1000);
-            consumer.setPollNameServerInterval(1000);
-        }
-        // By default a new group starts at the end of a queue, and may miss the first messages.
-        consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
-        consumer.subscribe(topic, "*");
-        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
-            messages.forEach(message -> print("received", message.getKeys(), message.getQueueId()));
-            return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
-        });
-        consumer.start();
+        configure.accept(producer);
         producer.start();
         while (true) {
             send(producer, topic, args[2].equals("async"));
             Thread.sleep(SEND_INTERVAL_MS);
+        }
+    }
+
+    /** A start fails for good if its first lookup takes 3 s, as it can while a busy machine loads the client's classes. */
+    private static void startConsumer(String topic, Consumer<ClientConfig> configure) throws Exception {
+        for (int attempt = 1;; attempt++) {
+            DefaultMQPushConsumer consumer = new DefaultMQPushConsumer("of_" + topic);
+            configure.accept(consumer);
+            // By default a new group starts at the end of a queue, and may miss the first messages.
+            consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+            consumer.subscribe(topic, "*");
+            consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
+                messages.forEach(message -> print("received", message.getKeys(), message.getQueueId()));
+                return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
+            });
+            try {
+                consumer.start();
+                return;
+            } catch (IllegalStateException error) {
+                if (attempt == START_ATTEMPTS) {
+                    throw error;
+                }
+                System.out.println("starting again after " + error);
+                consumer.shutdown();
+            }
         }
     }
 

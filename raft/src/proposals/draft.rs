@@ -93,9 +93,8 @@ impl Drafter {
                 }
             };
             let fitting = encoded.and_then(|encoded| {
-                let pending_bytes = in_flight.pending_kv_growth(&encoded.command.change);
-                table
-                    .check_growth(&encoded.command.change, pending_bytes, self.state_bytes_max)
+                in_flight
+                    .check_growth(&table, &encoded.command.change, self.state_bytes_max)
                     .map(|()| encoded)
             });
             match fitting {

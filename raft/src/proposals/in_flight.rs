@@ -12,9 +12,9 @@ use parking_lot::{Mutex, MutexGuard};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use storage::command::Name;
+use storage::command::{Name, PutKv};
 use storage::removed::RemovedBrokers;
-use storage::{Change, Position};
+use storage::{Change, Position, RouteInfo};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::Instant;
 
@@ -72,8 +72,8 @@ pub(crate) struct Changes {
     proposals: HashMap<u128, Proposal>,
     /// The hash of each removal and the brokers it removes.
     removals: Vec<(u128, RemovedBrokers)>,
-    /// Bytes that the puts in flight add to each KV namespace.
-    kv_growth: BTreeMap<Name, usize>,
+    /// The total size of the puts in flight, by KV namespace.
+    put_bytes: BTreeMap<Name, usize>,
 }
 
 /// A change in flight.
@@ -81,8 +81,14 @@ struct Proposal {
     waiter: Waiter,
     /// Waiters for identical changes, each with its read index.
     joined: Vec<(u64, Waiter)>,
-    /// For a put, its KV namespace and the bytes it adds.
-    kv_growth: Option<(Name, usize)>,
+    put: Option<PutSize>,
+}
+
+/// The KV entry that a put writes, and its size.
+struct PutSize {
+    namespace: Name,
+    key: Name,
+    bytes: usize,
 }
 
 impl Changes {
@@ -91,10 +97,36 @@ impl Changes {
         self.removals.iter().any(|(_, removed)| change.registers_one_of(removed))
     }
 
-    /// Returns the bytes that the changes in flight add to the KV namespace of `change`.
-    pub(crate) fn pending_kv_growth(&self, change: &Change) -> usize {
-        let Some((namespace, _)) = change.kv_growth() else { return 0 };
-        self.kv_growth.get(namespace).copied().unwrap_or_default()
+    /// Checks that `change`, after the changes in flight, keeps `table` within its limits.
+    pub(crate) fn check_growth(
+        &self,
+        table: &RouteInfo,
+        change: &Change,
+        state_bytes_max: usize,
+    ) -> Result<(), String> {
+        let check = |kv_in_flight| table.check_growth(change, kv_in_flight, state_bytes_max);
+        let Change::PutKv(put) = change else { return check(0) };
+        // The total size is an upper bound. It spares most puts a pass over all changes in flight.
+        check(self.put_bytes.get(&put.namespace).copied().unwrap_or_default())
+            .or_else(|_| check(self.growth_of_other_keys(table, put)))
+    }
+
+    /// Returns the bytes that the puts in flight can add to the namespace of `put`, apart from its own key.
+    ///
+    /// A key counts only for what exceeds its entry in `table`: a put may overwrite an entry, and it stays in
+    /// flight for a moment after it is applied.
+    fn growth_of_other_keys(&self, table: &RouteInfo, put: &PutKv) -> usize {
+        let mut largest = HashMap::new();
+        for other in self.proposals.values().filter_map(|proposal| proposal.put.as_ref()) {
+            if other.namespace == put.namespace && other.key != put.key {
+                let bytes = largest.entry(&other.key).or_default();
+                *bytes = other.bytes.max(*bytes);
+            }
+        }
+        largest
+            .iter()
+            .map(|(key, bytes)| bytes.saturating_sub(table.kv_entry_bytes(&put.namespace, key)))
+            .sum()
     }
 
     /// Attaches `waiter` to an identical change in flight. Returns the waiter if there is none.
@@ -113,27 +145,30 @@ impl Changes {
             hash = hash.wrapping_add(1);
         }
         self.removals.extend(change.removed_brokers().map(|removed| (hash, removed)));
-        let kv_growth = change.kv_growth().map(|(namespace, bytes)| (namespace.clone(), bytes));
-        if let Some((namespace, bytes)) = &kv_growth {
-            *self.kv_growth.entry(namespace.clone()).or_default() += bytes;
-        }
-        self.proposals.insert(hash, Proposal { waiter, joined: Vec::new(), kv_growth });
+        let put = if let Change::PutKv(put) = change {
+            let bytes = put.entry_bytes();
+            *self.put_bytes.entry(put.namespace.clone()).or_default() += bytes;
+            Some(PutSize { namespace: put.namespace.clone(), key: put.key.clone(), bytes })
+        } else {
+            None
+        };
+        self.proposals.insert(hash, Proposal { waiter, joined: Vec::new(), put });
         hash
     }
 
     fn remove(&mut self, hash: u128) -> Option<Proposal> {
         let mut proposal = self.proposals.remove(&hash)?;
         self.removals.retain(|(of, _)| *of != hash);
-        if let Some((namespace, bytes)) = proposal.kv_growth.take()
-            && let Entry::Occupied(mut growth) = self.kv_growth.entry(namespace)
+        if let Some(put) = proposal.put.take()
+            && let Entry::Occupied(mut total) = self.put_bytes.entry(put.namespace)
         {
-            *growth.get_mut() -= bytes;
-            if *growth.get() == 0 {
-                growth.remove();
+            *total.get_mut() -= put.bytes;
+            if *total.get() == 0 {
+                total.remove();
             }
         }
         debug_assert!(
-            !self.proposals.is_empty() || (self.removals.is_empty() && self.kv_growth.is_empty()),
+            !self.proposals.is_empty() || (self.removals.is_empty() && self.put_bytes.is_empty()),
             "a finished change still counts as in flight"
         );
         Some(proposal)
@@ -211,6 +246,7 @@ mod tests {
     use super::*;
     use crate::consensus::verified::{VerifiedEntries, VerifiedEntry};
     use openraft::impls::OneshotResponder;
+    use storage::Command;
     use tokio::sync::{Semaphore, oneshot};
 
     #[tokio::test]
@@ -245,6 +281,56 @@ mod tests {
         task.await.unwrap();
         assert!(in_flight.lock().proposals.is_empty());
         assert_eq!(permits.available_permits(), 2);
+    }
+
+    const MIB: usize = 1 << 20;
+
+    fn put(namespace: &str, key: &str, bytes: usize) -> Change {
+        let value = Some("v".repeat(bytes).into());
+        Change::PutKv(PutKv { namespace: namespace.into(), key: key.into(), value })
+    }
+
+    /// Returns whether 1 MiB under the key `new` fits into a namespace that has 5 of its 8 MiB in use.
+    fn fits(applied: &[Change], in_flight: &[Change]) -> bool {
+        let all = [put("n", "old", 5 * MIB)].into_iter().chain(applied.iter().cloned());
+        let commands = Vec::from_iter(all.map(|change| Command { origin: Default::default(), change }));
+        let mut table = RouteInfo::default();
+        table.apply_entry(storage::LogId { term: 1, index: 1 }, &commands);
+        let mut changes = Changes::default();
+        for change in in_flight {
+            changes.add(0, change, oneshot::channel().0);
+        }
+        changes.check_growth(&table, &put("n", "new", MIB), usize::MAX).is_ok()
+    }
+
+    #[test]
+    fn put_that_is_applied_but_not_finished_counts_once() {
+        assert!(fits(&[put("n", "a", MIB)], &[put("n", "a", MIB)]));
+    }
+
+    #[test]
+    fn overwrite_in_flight_counts_only_its_growth() {
+        assert!(fits(&[], &[put("n", "old", 6 * MIB)]));
+        assert!(!fits(&[], &[put("n", "old", 7 * MIB)]));
+    }
+
+    #[test]
+    fn puts_in_flight_to_one_key_count_once() {
+        assert!(fits(&[], &[put("n", "a", MIB), put("n", "a", MIB + 1)]));
+        assert!(fits(&[], &[put("n", "new", 2 * MIB)]));
+    }
+
+    #[test]
+    fn puts_in_flight_fill_their_own_namespace() {
+        assert!(!fits(&[], &[put("n", "a", MIB), put("n", "b", MIB)]));
+        assert!(fits(&[], &[put("n", "old", 5 * MIB), put("other", "a", 2 * MIB)]));
+    }
+
+    #[test]
+    fn shrinking_put_makes_room_only_once_it_is_applied() {
+        assert!(!fits(&[], &[put("n", "a", 2 * MIB), put("n", "old", 1)]));
+        assert!(!fits(&[], &[put("n", "a", 2 * MIB), put("n", "a", 1)]));
+        assert!(fits(&[put("n", "old", 1)], &[put("n", "a", 2 * MIB), put("n", "old", 1)]));
     }
 
     #[test]

@@ -260,6 +260,20 @@ fn import_checks_the_whole_file_first_and_names_the_entry() {
 }
 
 #[test]
+fn import_replaces_the_values_of_a_namespace_that_is_nearly_full() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(&dir.path().join("data"), &[]);
+    healthy(&node);
+    let (file, at) = (dir.path().join("file"), node.at());
+    for bytes in [1_000_000, 1_000_001] {
+        let entries: Value = (0..8).map(|key| (format!("k{key}"), "v".repeat(bytes))).collect();
+        std::fs::write(&file, json!({"configTable": {"n": entries}}).to_string()).unwrap();
+        stdout_of(&["kv", "import", file.to_str().unwrap(), "--timeout-ms", "60000", "-n", &at]);
+        assert!(json_of(&["kv", "list", "n", "--json", "--timeout-ms", "60000", "-n", &at])["n"] == entries);
+    }
+}
+
+#[test]
 fn import_shares_its_log_entries_and_a_put_fetches_one_key() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(&dir.path().join("data"), &[]);

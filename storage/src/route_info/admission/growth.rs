@@ -15,14 +15,11 @@ use crate::route_info::{BrokerKey, RouteInfo};
 /// Maximum number of KV namespaces, including the emptied ones.
 const KV_NAMESPACES_EVER_MAX: usize = 4 * KV_NAMESPACES_MAX;
 
-impl Change {
-    /// Returns the KV namespace that this change adds to and an upper bound on the bytes added.
+impl PutKv {
+    /// Returns the size of the entry, as [`RouteInfo::kv_namespace_bytes`] counts it.
     #[must_use]
-    pub fn kv_growth(&self) -> Option<(&Name, usize)> {
-        match self {
-            Self::PutKv(put) => Some((&put.namespace, kv::entry_bytes(&put.key, put.value.as_ref()))),
-            _ => None,
-        }
+    pub fn entry_bytes(&self) -> usize {
+        kv::entry_bytes(&self.key, self.value.as_ref())
     }
 }
 
@@ -85,9 +82,7 @@ impl RouteInfo {
                 || (limits_configs && !self.queue_data.contains(broker, queue))
         };
         match change {
-            Change::PutKv(put) => {
-                kv::entry_bytes(&put.key, put.value.as_ref()) > self.kv_entry_bytes(&put.namespace, &put.key)
-            }
+            Change::PutKv(put) => put.entry_bytes() > self.kv_entry_bytes(&put.namespace, &put.key),
             Change::RegisterTopic(topic) | Change::RegisterTopicAt(topic, _) => {
                 topic.queues.iter().any(|(broker, queue)| adds_queues(&topic.topic, broker, *queue))
             }
@@ -131,7 +126,7 @@ impl RouteInfo {
 
     fn check_kv_growth(&self, put: &PutKv, in_flight: usize) -> Result<(), String> {
         self.check_namespace_count(&put.namespace)?;
-        let after = kv::entry_bytes(&put.key, put.value.as_ref());
+        let after = put.entry_bytes();
         let as_new_key = self.kv_namespace_bytes(&put.namespace) + in_flight + after;
         if as_new_key <= KV_NAMESPACE_BYTES_MAX {
             return Ok(());

@@ -23,7 +23,8 @@ impl RouteInfo {
     }
 
     /// Returns the size of the entry stored under `key`, or 0 if there is none.
-    pub(in crate::route_info) fn kv_entry_bytes(&self, namespace: &str, key: &str) -> usize {
+    #[must_use]
+    pub fn kv_entry_bytes(&self, namespace: &str, key: &str) -> usize {
         let entry = self.kv.get(namespace).and_then(|keys| keys.get(key));
         entry.map_or(0, |value| entry_bytes(key, value.as_ref()))
     }

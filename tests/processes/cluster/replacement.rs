@@ -172,7 +172,8 @@ fn node_restarted_alone_reports_the_missing_voters() {
     let nodes = cluster(dir.path());
     let missing = format!("3={}", nodes[2].peers());
     let stopped: Vec<_> = nodes.into_iter().map(Node::kill).collect();
-    let node = stopped[0].start_unready();
+    // By default the node reports them for only three seconds, and then serves what it has.
+    let node = stopped[0].start_once_with(&["-DserveAfterRecoveryWait=false"]);
     until("the status names the missing voters", || {
         status(&node)["notReadyBecause"].to_string().contains(&missing)
     });

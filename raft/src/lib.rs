@@ -48,5 +48,5 @@ pub use monitor::state::{CONTACT_TIMEOUT, NodeState};
 pub use node::{Node, Parts};
 pub use offline::{NewCluster, StoredState};
 pub use peer::introduction::{Introduction, ask_introduction};
-pub use peer::{BoxedStream, NetworkFuture, PeerNetwork, PeerStream, TcpPeers, server_name};
+pub use peer::{BoxedStream, NetworkFuture, PeerNetwork, PeerStream, TcpPeers, claimed_caller, server_name};
 pub use util::{Histogram, SlowLog, WarnLimit, WarnLimits, background, niceness, set_niceness};

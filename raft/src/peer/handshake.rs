@@ -225,6 +225,16 @@ fn split_proof(bytes: &[u8]) -> io::Result<(&[u8], &Proof)> {
         .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "handshake message has no proof"))
 }
 
+/// Returns the id that a caller claims in its hello, which is given without its length prefix. Nothing is authenticated:
+/// this is for proxies that inject faults between chosen nodes.
+///
+/// # Errors
+/// The message is not a hello.
+pub fn claimed_caller(message: &[u8]) -> io::Result<u64> {
+    let hello: Hello = decode("hello", split_proof(message)?.0)?;
+    Ok(hello.info.node_id)
+}
+
 /// The client's handshake parameters. See [`Hello`].
 pub(crate) struct Client<'a> {
     pub(crate) protocol: u16,

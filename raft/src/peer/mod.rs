@@ -50,5 +50,6 @@ mod stream;
 mod tests;
 mod tls;
 
+pub use handshake::claimed_caller;
 pub use stream::{BoxedStream, NetworkFuture, PeerNetwork, PeerStream, TcpPeers};
 pub use tls::server_name;

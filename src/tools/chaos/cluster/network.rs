@@ -7,14 +7,12 @@
 use crate::tools::chaos::history::Slot;
 use crate::tools::chaos::recorder::lock;
 use raft::util::spawn;
-use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::Duration;
-use storage::{LogId, Vote};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -23,8 +21,6 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 
 const HELLO_BYTES_MAX: u32 = 4 << 10;
-/// The HMAC that follows the hello in its frame.
-const PROOF_BYTES: usize = 32;
 const CHUNK_BYTES: usize = 16 << 10;
 /// Chunks in flight per direction. Beyond this limit the sender sees backpressure, as with a full TCP window.
 const CHUNKS_MAX: usize = 256;
@@ -107,7 +103,7 @@ impl Proxy {
         // The challenge is only a nonce, so letting it through a partition tells the caller nothing.
         caller.write_all(&read_frame(&mut node).await?).await?;
         let hello = read_frame(&mut caller).await?;
-        let from = slot_of(caller_id(&hello)?, self.slots);
+        let from = slot_of(raft::claimed_caller(&hello[size_of::<u32>()..])?, self.slots);
         let ((from_caller, to_caller), (from_node, to_node)) = (caller.into_split(), node.into_split());
         tokio::join!(
             self.pump((from, self.slot), hello, from_caller, to_node),
@@ -162,21 +158,4 @@ async fn read_frame(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
     let mut frame = length.to_be_bytes().to_vec();
     stream.take(length.min(HELLO_BYTES_MAX).into()).read_to_end(&mut frame).await?;
     Ok(frame)
-}
-
-fn caller_id(frame: &[u8]) -> io::Result<u64> {
-    #[derive(Deserialize)]
-    enum Channel {
-        Control,
-        Append,
-        Snapshot,
-        Call,
-        Message(#[expect(dead_code, reason = "only its size matters")] u8),
-    }
-    type NodeInfo = (Option<u128>, u64, u128, u64, Option<Vote>, Option<LogId>, Option<LogId>, bool);
-    type Hello = (u16, Channel, u64, Option<u128>, NodeInfo, [u64; 4]);
-    let bytes = frame.get(size_of::<u32>()..frame.len().saturating_sub(PROOF_BYTES)).unwrap_or_default();
-    let (.., (_, node_id, ..), _): Hello =
-        storage::format::decode("hello", bytes).map_err(io::Error::other)?;
-    Ok(node_id)
 }

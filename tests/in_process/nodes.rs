@@ -2,16 +2,16 @@
 //!
 //! Use them in tests that inspect a node's internals, kill it, need exclusive control of the revision, or
 //! make writes so large that a busy machine would miss the default deadlines. Other tests use
-//! [`LocalCluster`].
+//! [`raft_namesrv::LocalCluster`].
 
 pub(crate) mod simulated;
 
 use crate::ports::free_address;
 use raft::Timing;
+use raft_namesrv::NodeBuilder;
 use raft_namesrv::test_kit::service::Ready;
 use raft_namesrv::test_kit::{Listeners, NodeConfig, RunError, RunningNode, run};
 use raft_namesrv::test_kit::{Listening, Port};
-use raft_namesrv::{LocalCluster, NodeBuilder};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
@@ -302,9 +302,10 @@ impl Stopped {
     }
 }
 
-/// Starts three nodes through the public API, with election timeouts that do not expire on a busy machine.
-pub(crate) async fn stable_local_cluster() -> LocalCluster {
-    LocalCluster::start_with(3, patient).await.unwrap()
+/// Starts three nodes for a test that needs no failover. Not even a large write on a busy machine causes an election.
+pub(crate) async fn stable_cluster() -> Vec<Node> {
+    let timing = Timing { election_min_ms: 10_000, election_max_ms: 15_000, ..PATIENT_TIMING };
+    cluster_with(3, |config| config.timing = timing).await
 }
 
 pub(crate) fn patient(node: NodeBuilder) -> NodeBuilder {

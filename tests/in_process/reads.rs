@@ -9,8 +9,8 @@ use tokio::time::Instant;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn min_revision_read_sees_a_write_made_at_another_node() {
-    let cluster = nodes::stable_local_cluster().await;
-    let mut writer = Client::at(&cluster, 1).await;
+    let nodes = nodes::stable_cluster().await;
+    let mut writer = Client::connect(nodes[0].address()).await;
     for n in 0..20 {
         let value = n.to_string();
         let put = request(
@@ -20,8 +20,8 @@ async fn min_revision_read_sees_a_write_made_at_another_node() {
         let answer = writer.done(&put).await;
         let revision =
             answer.field("__REVISION").expect("a write must return its revision on request").to_owned();
-        for at in 1..=3 {
-            let mut reader = Client::at(&cluster, at).await;
+        for (at, node) in (1..).zip(&nodes) {
+            let mut reader = Client::connect(node.address()).await;
             let key = [("namespace", "n"), ("key", "k")];
             let at_least = request(code::GET_KV_CONFIG, &[key[0], key[1], ("__MIN_REVISION", &revision)]);
             let answer = reader.done(&at_least).await;
@@ -34,7 +34,9 @@ async fn min_revision_read_sees_a_write_made_at_another_node() {
     }
     let plain = writer.done(&request(code::GET_KV_CONFIG, &[("namespace", "n"), ("key", "k")])).await;
     assert_eq!(plain.field("__REVISION"), None, "extension fields are sent only on request");
-    cluster.shutdown().await.unwrap();
+    for node in nodes {
+        node.stop().await;
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -244,23 +244,25 @@ async fn restarted_broker_may_register_a_lower_version() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn registration_is_visible_at_the_node_that_acknowledged_it() {
-    let cluster = nodes::stable_local_cluster().await;
-    for at in 1..=3 {
-        let mut client = Client::at(&cluster, at).await;
+    let nodes = nodes::stable_cluster().await;
+    for (at, node) in (1..).zip(&nodes) {
+        let mut client = Client::connect(node.address()).await;
         let broker = Broker::new(&format!("b{at}"), 3);
         client.done(&broker.register()).await;
         assert!(client.route(&format!("b{at}_t0")).await.is_ok(), "node {at} must read its own write");
         // Keep the connection open, because closing it would remove the broker.
         std::mem::forget(client);
     }
-    cluster.shutdown().await.unwrap();
+    for node in nodes {
+        node.stop().await;
+    }
 }
 
 /// Long topic names fill a frame almost to its limit, which produces a large log entry.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn largest_registration_replicates_and_an_oversized_one_is_rejected() {
     const FRAME: usize = 16 << 20;
-    let nodes = nodes::cluster(3).await;
+    let nodes = nodes::stable_cluster().await;
     let mut client = Client::connect(nodes[0].address()).await;
     let name = |number: usize| format!("{number:04000}");
     let with_topics = |count: usize| {

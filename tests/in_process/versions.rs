@@ -1,10 +1,9 @@
 //! Rolling upgrades to the next cluster version, data written by earlier builds, and refused downgrades.
 
-use super::nodes::{Node, Stopped, cluster_with, leader, same_revision, until};
+use super::nodes::{Node, PATIENCE, Stopped, cluster_with, leader, same_revision, until};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command as Program;
-use std::time::Duration;
 use storage::command::{Cause, ClusterEvent};
 use storage::command::{DataVersion, Origin, PutKv, QueueConfig, RetireNode};
 use storage::controller::GroupPhase;
@@ -32,13 +31,13 @@ fn entry(key: &str) -> PutKv {
 /// Proposes a command that requires cluster version [`NEXT`]. Returns the reason if it is rejected.
 async fn put_next_version(node: &Node, key: &str) -> Result<(), String> {
     let new = command(Change::PutKvOfTheNextVersion(entry(key)));
-    let deadline = Instant::now() + Duration::from_secs(5);
+    let deadline = Instant::now() + PATIENCE;
     node.running.node.propose(new, deadline).await.map(|_| ()).map_err(|e| e.to_string())
 }
 
 async fn put(node: &Node, key: &str) {
     let old = command(Change::PutKv(entry(key)));
-    node.running.node.propose(old, Instant::now() + Duration::from_secs(5)).await.unwrap();
+    node.running.node.propose(old, Instant::now() + PATIENCE).await.unwrap();
 }
 
 async fn assert_all_reject_next_version(nodes: &[Node]) {

@@ -23,6 +23,8 @@ mod links;
 mod lost_messages;
 mod member_addresses;
 mod members;
+#[path = "../../../tests/processes/support/ports.rs"]
+mod ports;
 mod real_disk;
 mod shared_disks;
 mod shutdown;

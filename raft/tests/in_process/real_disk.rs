@@ -2,13 +2,13 @@
 //! and converge.
 
 use crate::common::{eventually, in_secs, put, quick};
+use crate::ports::free_address;
 use bytes::Bytes;
 use raft::{Directory, Member, Node, NodeId, Options, Parts, PeerMessages, SnapshotPolicy, TcpPeers, Timing};
 use std::future::Future;
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use storage::directory;
 use storage::files::SystemFiles;
@@ -32,19 +32,6 @@ async fn retry<T, E: std::fmt::Debug>(mut attempt: impl AsyncFnMut() -> Result<T
             Err(error) => assert!(Instant::now() < deadline, "{error:?}"),
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-}
-
-/// Returns a free address below the ephemeral range, so that no outgoing connection claims the port while its
-/// node is down.
-fn free_address() -> String {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    loop {
-        let number = std::process::id() * 10 + NEXT.fetch_add(1, Ordering::Relaxed);
-        let address = format!("127.0.0.1:{}", 15_000 + number % 16_000);
-        if std::net::TcpListener::bind(&address).is_ok() {
-            return address;
-        }
     }
 }
 

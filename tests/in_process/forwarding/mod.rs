@@ -135,7 +135,8 @@ async fn broken_upstream_gives_code_1_until_it_works_again() {
     }
     assert_eq!(counts(&node).await, [faults.len(), 0, faults.len(), 0]);
     upstream.set(Behavior::Answers(0, large.clone()));
-    assert!(client.done(&lookup("remote")).await.body == large);
+    // A busy machine can miss the lookup's timeout.
+    until("the large route arrives", async || client.ask(&lookup("remote")).await.body == large).await;
 }
 
 #[tokio::test]

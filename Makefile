@@ -44,14 +44,15 @@ lint-scripts: ## linters and type checkers for shell, Python, JavaScript and Go
 	scripts/lint.sh
 
 lint: ## clippy, warnings are errors
-	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
+	$(CARGO) clippy --workspace --all-targets --test processes --locked -- -D warnings
 	$(CARGO) clippy --package raft-namesrv --lib --examples --no-default-features --locked -- -D warnings
 
 doc: ## the API pages, with no broken link
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --document-private-items --locked
 
-test: ## all tests that need nothing but cargo
+test: ## all tests that need nothing but cargo: the README's command, and the other tests with processes
 	$(CARGO) test --workspace --locked
+	$(CARGO) test --workspace --locked --test processes
 
 tidy: ## the checks that need a git checkout: leftovers, scripts and links
 	$(CARGO) test --workspace --locked --test tidy -- --ignored
@@ -62,7 +63,7 @@ supply-chain: ## cargo deny, advisories too, and a software bill of materials
 
 .PHONY: fix
 fix: ## let the tools rewrite what they can
-	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
+	$(CARGO) clippy --workspace --all-targets --test processes --fix --allow-dirty --allow-staged
 	$(CARGO) fmt --all
 
 .PHONY: sim

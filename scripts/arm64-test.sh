@@ -95,5 +95,5 @@ for kind in arm64 x86-64; do
   check "${other[$kind]} restores the backup of $kind" restores "${other[$kind]}" "$work/$kind.backup"
 done
 nodes stop >/dev/null
-BIN=$work/arm64 RECORDINGS_ONE_NODE=1 check "it answers as Java does in the recordings" tests_pass --test processes recordings:: -- --test-threads 2
+BIN=$work/arm64 RECORDINGS_ONE_NODE=1 check "it answers as Java does in the recordings" tests_pass --test smoke recordings:: -- --test-threads 2
 summary

@@ -9,7 +9,7 @@ set -euo pipefail
 # Cargo repeats the warnings of crates that it need not check again.
 compiles_without_a_warning() {
   local output status=0
-  output=$(PATH=$cache/dist/bin:$PATH cargo-zigbuild check --workspace --all-targets --locked --target aarch64-apple-darwin --color never 2>&1) || status=$?
+  output=$(PATH=$cache/dist/bin:$PATH cargo-zigbuild check --workspace --all-targets --test processes --locked --target aarch64-apple-darwin --color never 2>&1) || status=$?
   echo "$output"
   ! grep -A 8 '^warning' <<<"$output" && return "$status"
 }

@@ -43,7 +43,7 @@ go_on() {
 # Exports BIN, which is the debug build of `cargo test` unless it is set. `cargo build` would compile it again, with other features.
 test_binary() {
   if [ -z "${BIN:-}" ]; then
-    (cd "$repository" && cargo test --workspace --locked --test processes --no-run) >&2
+    (cd "$repository" && cargo test --workspace --locked --test smoke --no-run) >&2
     BIN=${CARGO_TARGET_DIR:-$repository/target}/debug/raft-namesrv
   fi
   binary

@@ -1,5 +1,7 @@
 //! Black-box tests of the real binary: its output, responses and exit codes, and how a cluster behaves when
 //! processes are killed, paused or partitioned.
+//!
+//! They take long, so they run only when named: `cargo test --workspace --test processes`.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "process timeouts use real time")]
@@ -16,10 +18,12 @@ mod monitoring;
 mod node;
 mod openapi;
 mod operations;
-mod recordings;
 mod recovery;
 mod security;
 mod support;
 mod tools;
 
-use support::{binary, client, leases, operator, process, runbook_commands, tcp_proxy};
+use support::{
+    binary, client, examples, leases, operator, process, repository, runbook_commands, sample_data,
+    tcp_proxy, transcript,
+};

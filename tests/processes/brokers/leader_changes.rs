@@ -47,7 +47,7 @@ fn broker_that_dies_with_the_leader_is_removed_as_disconnected() {
     let killed = nodes.remove(leader(&nodes)).kill();
     drop(dies);
     for node in &nodes {
-        until("the broker is gone", || brokers(&node.at()) == ["127.0.0.1:30000"]);
+        until("the broker is gone", || brokers(node) == ["127.0.0.1:30000"]);
         until("the removal counts as a disconnect, not an expiry", || removed(node) == (0, 1));
     }
     nodes.push(killed.start());

@@ -1,9 +1,7 @@
 //! The mass eviction guard: which brokers it holds, how commands report it, and how to disable it.
 
 use crate::operator::until_prints;
-use crate::process::{
-    Node, Play, STABLE, all_ready, cluster, cluster_with, get, leader, metric, removed, run,
-};
+use crate::process::{NO_DIALS, Node, Play, STABLE, all_ready, cluster_with, leader, metric, removed, run};
 use crate::process::{status, stdout_of, until, until_broker_count};
 
 const BROKERS: usize = 10;
@@ -43,7 +41,7 @@ fn restart_to_lead(nodes: &mut Vec<Node>) {
 #[test]
 fn guard_holds_brokers_across_restarts_until_they_return() {
     let dir = tempfile::tempdir().unwrap();
-    let mut nodes = cluster(dir.path());
+    let mut nodes = cluster_with(dir.path(), &[NO_DIALS]);
     let all = play(&nodes, "0", BROKERS);
     until_broker_count(&nodes, BROKERS);
     drop(all);
@@ -59,7 +57,7 @@ fn guard_holds_brokers_across_restarts_until_they_return() {
     });
     let leader_node = &nodes[leader(&nodes)];
     until("the history records the guard", || {
-        get(&leader_node.http(), "/api/v1/changes?search=guard").contains("guard began")
+        leader_node.get("/api/v1/changes?search=guard").body.contains("guard began")
     });
     until_prints(5, &format!("status -n {}", leader_node.at()), "guard has kept 4 brokers");
     for node in &nodes {
@@ -107,7 +105,7 @@ fn restarting_the_leader_without_the_guard_removes_held_brokers() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("namesrv.conf");
     std::fs::write(&file, "").unwrap();
-    let mut nodes = cluster_with(dir.path(), &["-c", file.to_str().unwrap()]);
+    let mut nodes = cluster_with(dir.path(), &["-c", file.to_str().unwrap(), NO_DIALS]);
     let all = play(&nodes, "0", BROKERS);
     until_broker_count(&nodes, BROKERS);
     drop(all);

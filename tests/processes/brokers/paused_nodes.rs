@@ -23,7 +23,7 @@ fn leader_paused_beyond_the_timeout_removes_no_broker() {
     outlast(&nodes[leader(&nodes)], TIMEOUT);
     paused.pause(false);
     // This write is ordered after anything that the node proposed when it resumed.
-    crate::recovery::backup::write(&paused, &["kv", "put", "NS", "key", "value"]);
+    crate::sample_data::write(&paused, &["kv", "put", "NS", "key", "value"]);
     assert_live_broker_stayed(nodes.iter().chain([&paused]));
 }
 

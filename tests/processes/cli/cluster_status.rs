@@ -29,9 +29,7 @@ fn dead_voter_is_shown_and_its_alert_can_be_acknowledged() {
     let shown = alerted(&nodes[0], &["unreachable-3"]);
     assert!(shown["failureTolerance"] == 0 && shown["nodes"][2]["clientAddress"] == third, "{shown}");
     for path in ["/rocketmq/nsaddr", "/rocketmq/", "/rocketmq/nsaddr-unit?nofix=1"] {
-        until("the address list still includes the dead member", || {
-            get(&nodes[0].http(), path).ends_with(&all)
-        });
+        until("the address list still includes the dead member", || nodes[0].get(path).body.ends_with(&all));
     }
     until_prints(5, &list, "unreachable-3: node 3 is unreachable (");
     until_exits(0, &ack);
@@ -77,9 +75,7 @@ fn clients_get_the_advertised_address_and_never_a_wildcard() {
     assert!(get(&node.http(), "/rocketmq/nsaddr").starts_with("HTTP/1.1 503"));
     node.kill();
     let node = Node::start(dir.path(), &["--advertise-address", "ns.example:1"]);
-    until("the advertised address is listed", || {
-        get(&node.http(), "/rocketmq/nsaddr").ends_with("\r\nns.example:1")
-    });
+    until("the advertised address is listed", || node.get("/rocketmq/nsaddr").body == "ns.example:1");
     for wrong in ["0.0.0.0:1", "a:0", "a", "a;b:1"] {
         assert_eq!(failure_of(&["serve", "-p", "--advertise-address", wrong]).0, 2, "{wrong}");
     }

@@ -12,7 +12,7 @@ fn brokers_topics_and_routes_are_shown() {
     let node = Node::start(dir.path(), &[]);
     let at = node.at();
     let _play = Play::start(&at, &["--brokers", "2", "--topics", "3"]);
-    until("the brokers are registered", || crate::process::brokers(&at).len() == 2);
+    until("the brokers are registered", || crate::process::brokers(&node).len() == 2);
 
     let brokers = stdout_of(&["brokers", "-n", &at]);
     assert!(brokers.contains("play-broker-0") && brokers.contains("127.0.0.1:30001"), "{brokers}");
@@ -57,9 +57,12 @@ fn broker_idle_time_grows_until_the_next_heartbeat() {
 
     let identity =
         [("brokerName", "g"), ("brokerId", "0"), ("brokerAddr", "10.0.0.1:10911"), ("clusterName", "C")];
+    let sent = std::time::Instant::now();
+    broker.send(&request(code::BROKER_HEARTBEAT, &identity).oneway()).unwrap();
+    // Without the heartbeat, it would exceed the time since then by a second or more.
+    let is_reset = |idle_ms: u64| u128::from(idle_ms) < sent.elapsed().as_millis() + 200;
     until("the heartbeat resets the idle time", || {
-        broker.send(&request(code::BROKER_HEARTBEAT, &identity).oneway()).unwrap();
-        idle_ms() < 1_000 && tenths_in(&stdout_of(&["brokers", "-n", &at]), "IDLE") < 10
+        is_reset(idle_ms()) && is_reset(100 * tenths_in(&stdout_of(&["brokers", "-n", &at]), "IDLE"))
     });
 }
 
@@ -69,12 +72,12 @@ fn why_shows_topic_creation_and_broker_removal() {
     let node = Node::start(dir.path(), &[]);
     let at = node.at();
     let play = Play::start(&at, &["--brokers", "1", "--topics", "2"]);
-    until("the broker is registered", || crate::process::brokers(&at).len() == 1);
+    until("the broker is registered", || crate::process::brokers(&node).len() == 1);
     let text = stdout_of(&["why", "play-topic-0", "-n", &at]);
     assert!(text.starts_with("topic play-topic-0 is on play-broker-0 ("), "{text}");
 
     drop(play);
-    until("the broker is gone", || crate::process::brokers(&at).is_empty());
+    until("the broker is gone", || crate::process::brokers(&node).is_empty());
     let why = json_of(&["why", "play-topic-0", "--json", "-n", &at]);
     assert_eq!(why["known"], false, "{why}");
     let kinds: Vec<&str> =

@@ -61,7 +61,7 @@ fn node_serves_with_an_alert_after_the_wait_times_out() {
     all_ready(from_ref(&node));
     until_status_says(&node, "10.0.0.1:10911");
     let _late = broker_at(&node, 1);
-    until("the alert clears", || !get(&node.http(), "/api/v1/status").contains("gave up"));
+    until("the alert clears", || !node.get("/api/v1/status").body.contains("gave up"));
 }
 
 #[test]

@@ -85,7 +85,6 @@ fn node_that_refuses_clients_keeps_its_port_reserved() {
 
 /// After `stalenessMaxMillis`, the node's responses would be too stale.
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn partitioned_node_drops_its_clients_and_removes_no_broker() {
     let dir = tempfile::tempdir().unwrap();
     let (nodes, proxies) = behind_proxies(dir.path(), &["-DstalenessMaxMillis=2000"]);
@@ -94,7 +93,7 @@ fn partitioned_node_drops_its_clients_and_removes_no_broker() {
     let at = (leader_index + 1) % nodes.len();
     let mut client = Client::connect(nodes[at].address).unwrap();
     client.call_ok(&request(code::GET_BROKER_CLUSTER_INFO, &[]));
-    partition(at, true, &nodes, &proxies);
+    partition(at, true, &proxies);
     let closed = client.next().unwrap_err().kind();
     assert!([ErrorKind::UnexpectedEof, ErrorKind::ConnectionReset].contains(&closed), "{closed}");
     until("the node refuses connections", || refuses(nodes[at].address));
@@ -103,7 +102,7 @@ fn partitioned_node_drops_its_clients_and_removes_no_broker() {
     outlast(&nodes[leader_index], TIMEOUT);
     assert!(refuses(nodes[at].address));
 
-    partition(at, false, &nodes, &proxies);
+    partition(at, false, &proxies);
     all_ready(&nodes);
     stdout_of(&["topics", "-n", &nodes[at].at()]);
     assert_live_broker_stayed(&nodes);

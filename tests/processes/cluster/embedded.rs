@@ -48,7 +48,7 @@ fn embedded_node_operates_a_cluster_of_processes_and_each_restores_the_others_ba
     let four = served(dir, 4, &[1, 4].map(peer));
     runtime.block_on(one.replace_member(3, 4, peer(4).1)).unwrap();
     until("the history has the new members", || {
-        get(&two.http(), "/api/v1/history?section=cluster").contains("1, 2, 4")
+        two.get("/api/v1/history?section=cluster").body.contains("1, 2, 4")
     });
     let [by_program, by_command] = ["program", "command"].map(|name| dir.join(name).display().to_string());
     let revision = runtime.block_on(one.backup(&by_program)).unwrap();

@@ -12,12 +12,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 /// Partitions a node from the other two, or heals the partition.
-pub(crate) fn partition(at: usize, partitioned: bool, nodes: &[Node], proxies: &BTreeMap<usize, TcpProxy>) {
+pub(crate) fn partition(at: usize, partitioned: bool, proxies: &BTreeMap<usize, TcpProxy>) {
     for (to, proxy) in proxies {
         if *to == at {
             proxy.set(if partitioned { State::Blocked } else { State::Open });
         } else {
-            proxy.set_blocked(nodes[at].pid(), partitioned);
+            proxy.set_blocked(at + 1, partitioned);
         }
     }
 }
@@ -39,7 +39,7 @@ pub(crate) fn until_states_are_equal(nodes: &[Node]) {
 pub(crate) fn behind_proxies(dir: &Path, flags: &[&str]) -> (Vec<Node>, BTreeMap<usize, TcpProxy>) {
     let mut proxies = BTreeMap::new();
     let nodes = cluster_behind(dir, flags, |at, own| {
-        let proxy = TcpProxy::to(own);
+        let proxy = TcpProxy::to_peer_port(own);
         let address = proxy.address;
         proxies.insert(at, proxy);
         address
@@ -57,14 +57,13 @@ fn until_partitioned(at: usize, nodes: &[Node]) {
 
 /// `client_port` partitions a follower.
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn partitioned_leader_removes_no_broker() {
     let dir = tempfile::tempdir().unwrap();
     let (nodes, proxies) = behind_proxies(dir.path(), &[]);
     let addresses: Vec<_> = nodes.iter().map(Node::at).collect();
     let _live = live_broker_on_all_nodes(&nodes);
     let at = leader(&nodes);
-    partition(at, true, &nodes, &proxies);
+    partition(at, true, &proxies);
     until_partitioned(at, &nodes);
     std::thread::scope(|scope| {
         let alerts = format!("alerts -n {}", addresses.join(","));
@@ -72,15 +71,14 @@ fn partitioned_leader_removes_no_broker() {
         outlast(&nodes[(at + 1) % 3], TIMEOUT);
     });
     assert_eq!(status(&nodes[at])["stale"], true, "the node is still partitioned");
-    assert_eq!(brokers(&addresses[at]).len(), 1);
-    partition(at, false, &nodes, &proxies);
+    assert_eq!(brokers(&nodes[at]).len(), 1);
+    partition(at, false, &proxies);
     until_states_are_equal(&nodes);
     assert_live_broker_stayed(&nodes);
 }
 
 /// Only the partitioned leader sees the disconnect. It cannot remove the broker, so the next leader does.
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn disconnect_at_a_partitioned_leader_applies_after_healing() {
     let dir = tempfile::tempdir().unwrap();
     let (nodes, proxies) = behind_proxies(dir.path(), &[]);
@@ -93,13 +91,13 @@ fn disconnect_at_a_partitioned_leader_applies_after_healing() {
     let _living = play(&addresses, "0", "3");
     let leaving = play(&addresses[at..=at], "10", "1");
     until_broker_count(&nodes, 4);
-    partition(at, true, &nodes, &proxies);
+    partition(at, true, &proxies);
     drop(leaving);
     until_partitioned(at, &nodes);
     for node in &nodes {
-        assert_eq!(brokers(&node.at()).len(), 4, "at {}", node.at());
+        assert_eq!(brokers(node).len(), 4, "at {}", node.at());
     }
-    partition(at, false, &nodes, &proxies);
+    partition(at, false, &proxies);
     until_broker_count(&nodes, 3);
     for node in &nodes {
         until("the removal counts as a disconnect, not an expiry", || removed(node) == (0, 1));
@@ -108,27 +106,26 @@ fn disconnect_at_a_partitioned_leader_applies_after_healing() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn node_closes_its_port_while_a_member_that_it_reaches_has_a_leader() {
     let dir = tempfile::tempdir().unwrap();
     let (mut nodes, proxies) = behind_proxies(dir.path(), SLOW_ELECTIONS);
     let leading = leader(&nodes);
     let cut = (leading + 1) % 3;
-    let block = |nodes: &[Node], is_blocked| {
-        proxies[&cut].set_blocked(nodes[leading].pid(), is_blocked);
-        proxies[&leading].set_blocked(nodes[cut].pid(), is_blocked);
+    let block = |is_blocked| {
+        proxies[&cut].set_blocked(leading + 1, is_blocked);
+        proxies[&leading].set_blocked(cut + 1, is_blocked);
     };
     let address = nodes[cut].address;
     let until_closed = |nodes: &[Node]| {
         until("it knows that it is cut off", || status(&nodes[cut])["notReadyCode"] == "left-behind");
         until("it refuses clients", || Client::connect(address).is_err());
     };
-    block(&nodes, true);
+    block(true);
     until_closed(&nodes);
-    block(&nodes, false);
+    block(false);
     until("it serves again", || status(&nodes[cut])["ready"] == true && Client::connect(address).is_ok());
 
-    block(&nodes, true);
+    block(true);
     until_closed(&nodes);
     let survivor = nodes.swap_remove(cut);
     drop(nodes);

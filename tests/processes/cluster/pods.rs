@@ -100,7 +100,7 @@ fn pod_is_ready_only_as_a_voter() {
     assert!(probe.contains(" 503 ") && probe.contains("learner"), "{probe}");
 
     until_exits(0, &format!("members promote 2 -n {}", first.at()));
-    until("the pod is ready", || get(&pod.http(), "/readyz").contains(" 200 "));
+    until("the pod is ready", || pod.get("/readyz").status == 200);
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn empty_pods_form_no_cluster_and_join_once_quorum_returns() {
     let pods = Pods::new();
     let [first, second, third] = pods.cluster_with_a_key();
     drop((first, second));
-    until("there is no leader", || get(&third.http(), "/api/v1/status").contains("\"leading\":false"));
+    until("there is no leader", || third.get("/api/v1/status").body.contains("\"leading\":false"));
     let first = pods.start(0, "new a");
     let second = pods.start(1, "new b");
     first.logged_until("an empty or wrong data directory");

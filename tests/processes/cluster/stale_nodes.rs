@@ -2,7 +2,7 @@
 
 use crate::client::{Client, request};
 use crate::process::{Node, StoppedNode, cluster, failure_of, get, run, stdout_of, until};
-use crate::recovery::backup::write;
+use crate::sample_data::write;
 use raft_namesrv::test_kit::wire::codes::request as code;
 use std::fs;
 

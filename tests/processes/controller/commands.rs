@@ -196,12 +196,13 @@ fn import_that_switches_the_controller_off_says_so_and_raises_an_alert() {
 
 #[test]
 fn why_describes_a_failover_as_one() {
+    const REASON: &str = "failover, it is the new master";
     let dir = tempfile::tempdir().unwrap();
     let node = node(dir.path());
     let _play =
-        crate::process::Play::start(&node.at(), &["--brokers", "1", "--replicas", "2", "--die-every", "2"]);
+        crate::process::Play::start(&node.at(), &["--brokers", "1", "--replicas", "2", "--die-every", "6"]);
     crate::process::until("the winner has left its id as a slave", || {
-        let why = crate::process::run(&["why", "play-broker-0", "-n", &node.at()]).stdout;
-        String::from_utf8_lossy(&why).contains("failover, it is the new master")
+        node.get("/api/v1/history?about=play-broker-0").body.contains(REASON)
     });
+    until_prints(0, &format!("why play-broker-0 -n {}", node.at()), REASON);
 }

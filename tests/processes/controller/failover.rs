@@ -69,7 +69,7 @@ async fn healthy_master_survives_a_paused_and_a_killed_leader_and_a_hung_one_doe
     outlast(&nodes[leader(&nodes)], SHORT_TIMEOUT * 3 / 2);
     paused.pause(false);
     // This write is ordered after anything that the node proposed when it resumed.
-    crate::recovery::backup::write(&paused, &["kv", "put", "NS", "key", "value"]);
+    crate::sample_data::write(&paused, &["kv", "put", "NS", "key", "value"]);
     assert_eq!(state(&paused).await, healthy);
 
     nodes.push(paused);
@@ -105,9 +105,7 @@ async fn brokers_are_sent_to_the_advertised_address() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[ON, "--advertise-address", ADVERTISED]);
     until_version_5(&node);
-    until("the address is published", || {
-        crate::process::get(&node.http(), "/rocketmq/nsaddr").ends_with(ADVERTISED)
-    });
+    until("the address is published", || node.get("/rocketmq/nsaddr").body.ends_with(ADVERTISED));
     let reply = ask(node.address, &request(METADATA, &[])).await;
     assert_eq!(reply.field("controllerLeaderAddress"), Some(ADVERTISED));
     assert_eq!(reply.field("peers"), Some(&*format!("n1:{ADVERTISED};")));

@@ -65,7 +65,11 @@ fn status(node: &Node) -> Value {
 }
 
 fn until_problem(node: &Node, code: Option<&str>) {
-    until(&format!("the group's problem is {code:?}"), || status(node)["problem"]["code"].as_str() == code);
+    until(&format!("the group's problem is {code:?}"), || {
+        let response = node.get(&format!("/api/v1/controller?broker={NAME}"));
+        let view: Value = response.body.parse().unwrap();
+        response.status == 200 && view["groups"][0]["problem"]["code"].as_str() == code
+    });
 }
 
 /// Starts a group, kills its master, and waits for the slave to take over.

@@ -1,7 +1,7 @@
 //! Generates `docs/cli.md` from the program's help, and checks the commands that other pages mention.
 
-use super::examples::parse;
 use super::{files, pages_in, read, root};
+use crate::examples::parse;
 use crate::process::{program, stdout_of};
 use std::collections::HashMap;
 

@@ -1,7 +1,7 @@
 //! Every example in the README and the runbooks is tested.
 
-use super::examples::{EXCEPTIONS, parse, runnable};
 use super::{files, pages_in, read};
+use crate::examples::{EXCEPTIONS, parse, runnable};
 
 /// The calls that fail unless a test runs every example in a page or section, each with the directory that
 /// its first argument is relative to.
@@ -26,7 +26,11 @@ fn without_whitespace(text: &str) -> String {
 
 /// The page and heading of each such call in the tests. An empty heading means the whole page.
 fn tested_sections() -> Vec<(String, String)> {
-    let sources: String = files("tests/processes", ".rs").iter().map(|path| read(path)).collect();
+    let sources: String = ["tests/processes", "tests/smoke"]
+        .iter()
+        .flat_map(|tests| files(tests, ".rs"))
+        .map(|path| read(&path))
+        .collect();
     let sources = without_whitespace(&sources);
     let mut sections = Vec::new();
     for (call, directory) in RUNNERS {

@@ -3,26 +3,15 @@
 mod cli_page;
 mod coverage;
 mod embedded;
-pub(crate) mod examples;
 pub(crate) mod http_page;
 mod metrics_page;
 mod mqadmin;
 mod readme;
 mod runbooks;
-mod transcript;
 mod translations;
 
+use crate::repository::{read, root};
 use std::collections::BTreeSet;
-use std::path::Path;
-
-fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-}
-
-/// Reads a file by its path in the repository.
-fn read(path: &str) -> String {
-    std::fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
-}
 
 /// The paths of all files with this suffix under a repository directory.
 fn files(directory: &str, suffix: &str) -> Vec<String> {

@@ -1,24 +1,11 @@
-//! The examples in the README, `docs/chaos.md`, `docs/deployment.md` and `docs/security.md`.
+//! The examples in the README, `docs/chaos.md`, `docs/deployment.md` and `docs/security.md`. `tests/smoke` runs the README's tour.
 
-use super::transcript::{Host, Transcript};
 use super::{read, root};
 use crate::operator::until_prints;
-use crate::process::{PATIENCE, follow, until};
+use crate::process::until;
 use crate::tools::chaos::assert_no_violation;
-use std::net::{TcpListener, UdpSocket};
+use crate::transcript::{Host, Transcript, reserve_base_port};
 use std::process::Command;
-
-/// Reserves the ports for three nodes. `dev` and `cluster.sh` derive them from a base port. The UDP socket is
-/// the lock. The range is below the one that other tests use.
-fn reserve_base_port() -> (u16, UdpSocket) {
-    let reserve = |base: u16| {
-        let lock = UdpSocket::bind(("127.0.0.1", base)).ok()?;
-        let offsets = [0, 1, 2, 100, 101, 102, 200, 201, 202];
-        let is_free = |offset: &u16| TcpListener::bind(("127.0.0.1", base + offset)).is_ok();
-        offsets.iter().all(is_free).then_some((base, lock))
-    };
-    (12_000..12_100).step_by(3).find_map(reserve).expect("no free ports")
-}
 
 /// Runs a command when dropped, so that a failed test leaves no nodes behind.
 struct Cleanup(Command);
@@ -27,43 +14,6 @@ impl Drop for Cleanup {
     fn drop(&mut self) {
         let _ = self.0.output();
     }
-}
-
-#[test]
-fn tour_starts_kills_and_queries_nodes() {
-    let (dir, (port, _lock)) = (tempfile::tempdir().unwrap(), reserve_base_port());
-    let mut page = Transcript::section("README.md", "Quick start", dir.path());
-    page.replace("cargo run -- dev", &format!("raft-namesrv dev --port {port}"));
-    let mut dev = page.spawn("cargo run");
-    let lines = follow(dev.0.stdout.take().unwrap());
-    while !lines.recv_timeout(PATIENCE).unwrap().ends_with("Ctrl-C stops all nodes.") {}
-    assert!(read("README.md").contains("<http://127.0.0.1:10078/>"), "the tour must open a survivor's page");
-
-    let mut page = Transcript::section("README.md", "Kill the leader", dir.path());
-    for node in 0..3 {
-        page.replace(&format!(":{}", 9876 + node), &format!(":{}", port + node));
-    }
-    page.run_export("NAMESRV_ADDR");
-    let mut play = page.spawn("raft-namesrv play");
-    page.replace("$!", &play.0.id().to_string());
-    // The test repeats the command itself, and gives up in time.
-    page.replace("sleep 1", "exit 1");
-    page.run("until raft-namesrv route", "");
-    page.run("raft-namesrv transfer", "node 1 is the leader");
-    page.run("raft-namesrv status", "healthy; the failure of one voter is tolerated");
-
-    page.run("kill -9", "");
-    page.run("raft-namesrv kv put", "");
-    page.run_until("raft-namesrv status", 5, "not healthy; writes stop if a voter fails");
-
-    page.run("raft-namesrv route", "cannot connect to");
-    page.run("raft-namesrv route", "play-broker-1");
-
-    page.run("kill -USR1", "");
-    page.run("raft-namesrv status", "the failure of one voter is tolerated");
-    page.run("raft-namesrv kv get", "yes");
-    page.run("kill", "");
-    until("play exits", || play.0.try_wait().unwrap().is_some());
 }
 
 #[test]
@@ -127,7 +77,7 @@ fn deployment_starts_a_cluster_takes_a_backup_and_kills_a_node() {
     }
     page.run("(umask 077; head", "");
     page.replace("sudo ", "");
-    let text = super::read("docs/deployment.md");
+    let text = read("docs/deployment.md");
     let settings = text.split_once("```properties\n").unwrap().1.split_once("```").unwrap().0;
     let serve = |page: &Transcript, id: usize| {
         let own = settings.replace("nodeId=1", &format!("nodeId={id}")).replace("/etc/raft-namesrv/", "");

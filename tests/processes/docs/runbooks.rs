@@ -1,9 +1,9 @@
 //! Runbooks that no feature test covers.
 
-use super::transcript::{Host, Transcript};
 use crate::client::{Client, registration};
 use crate::operator::{healthy, until_listed, until_prints};
 use crate::process::{Node, STABLE, cluster, free_address, stable_cluster, status, until};
+use crate::transcript::{Host, Transcript};
 use std::path::Path;
 
 /// Registers a broker with the topic `orders`. It stays registered while the connection is open.

@@ -1,7 +1,7 @@
 //! Translated pages have the commands of their originals, which the other tests run.
 
-use super::examples::parse;
 use super::read;
+use crate::examples::parse;
 
 fn commands(text: &str) -> Vec<String> {
     parse(text).into_iter().map(|example| example.command).collect()

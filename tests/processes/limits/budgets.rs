@@ -98,7 +98,9 @@ fn unread_large_routes_are_built_one_at_a_time() {
     // The requests wait without blocking the connection's thread, so it keeps serving other clients.
     until("the other requests queue behind the first", || {
         lookup(&mut other);
+        // They wait for 2.5 s. After that, only their refusal shows it.
         metric::<usize>(&node, "rocketmq_namesrv_requests_in_flight") >= 3
+            || metric::<usize>(&node, "rocketmq_namesrv_budget_refusals_total{kind=\"replies\"}") > 0
     });
     assert!((0..5).any(|_| client.next().unwrap().body.len() == size));
 }
@@ -129,7 +131,7 @@ fn burst_of_http_requests_is_fully_served() {
 fn unread_small_replies_share_one_budget() {
     const CLIENTS: usize = 4;
     let dir = tempfile::tempdir().unwrap();
-    let node = node_with(dir.path(), "unsentRepliesBytesMax=8388608\n");
+    let node = node_with(dir.path(), "unsentRepliesBytesMax=8388608\nwriteStallMillis=600000\n");
     let mut other = client_with_a_route(&node);
     let value = "v".repeat(60_000);
     let key = [("namespace", "n"), ("key", "k")];

@@ -1,6 +1,6 @@
 //! `debug bundle`, unpacked by the system's tar.
 
-use crate::process::{STABLE, cluster_with, command_for, failure_of, get, run, stdout_of, until};
+use crate::process::{STABLE, cluster_with, command_for, failure_of, run, stdout_of, until};
 
 #[test]
 fn bundle_covers_all_running_nodes_and_contains_no_secret() {
@@ -22,7 +22,7 @@ fn bundle_covers_all_running_nodes_and_contains_no_secret() {
         run(&["kv", "put", "N", "key", "sesame-of-kv", "-n", &at]).status.success()
     });
     until("node 2 has published its address", || {
-        get(&nodes[0].http(), "/api/v1/cluster").contains(&nodes[1].http())
+        nodes[0].get("/api/v1/cluster").body.contains(&nodes[1].http())
     });
     nodes.pop();
 

@@ -4,7 +4,7 @@ use crate::process::{
     Node, PATIENCE, SLOW_ELECTIONS, cluster, cluster_with, failure_of, follow, free_address, json_of, leader,
     program, run, send_sigterm, stdout_of, until,
 };
-use crate::recovery::backup::write;
+use crate::sample_data::write;
 use serde_json::Value;
 use std::process::Stdio;
 

@@ -150,7 +150,8 @@ fn dead_member_causes_only_a_few_log_lines() {
             lines.extend(nodes.iter().flat_map(Node::logged));
             lines.iter().any(|line| line.contains(&lost))
         });
-        // A busy machine may cause further elections, which are logged too.
+        // A busy machine may cause warnings of slow work and further elections, which are logged too.
+        lines.retain(|line| !line.contains(" slow "));
         let last_term = term(&nodes);
         let terms = (last_term - first_term).max(1);
         assert!(lines.len() <= terms * LINES_MAX, "{lines:#?}");

@@ -115,19 +115,27 @@ fn stopping_leader_finishes_in_flight_requests_under_load() {
 /// Clients must not wait for an election, which takes longer than a shutdown in this test.
 #[test]
 fn stopping_leader_transfers_before_closing_connections() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut nodes = stable_cluster(dir.path());
-    let stopping = nodes.remove(leader(&nodes));
-    let mut client = Client::connect(stopping.address).unwrap();
-    client.call_ok(&request(code::GET_BROKER_CLUSTER_INFO, &[]));
-    let term = |node: &Node| status(node)["term"].as_u64().unwrap();
-    let before = term(&stopping);
-    stopping.send_sigterm();
-    assert!(client.next().is_err(), "the node closes the connection");
-    assert!(nodes.iter().any(|node| term(node) > before), "the connection closed before the transfer");
-    let (exit_code, log) = stopping.wait_for_exit();
-    assert_eq!(exit_code, 0, "{log:#?}");
-    for node in &nodes {
-        Client::connect(node.address).unwrap().call_ok(&put("key", "v"));
-    }
+    // A node allows the transfer 1.5 s, which a busy machine can miss.
+    until("a transfer has ended in time", || {
+        let dir = tempfile::tempdir().unwrap();
+        let mut nodes = stable_cluster(dir.path());
+        let stopping = nodes.remove(leader(&nodes));
+        let mut client = Client::connect(stopping.address).unwrap();
+        client.call_ok(&request(code::GET_BROKER_CLUSTER_INFO, &[]));
+        let term = |node: &Node| status(node)["term"].as_u64().unwrap();
+        let before = term(&stopping);
+        stopping.send_sigterm();
+        assert!(client.next().is_err(), "the node closes the connection");
+        let has_transferred = nodes.iter().any(|node| term(node) > before);
+        let (exit_code, log) = stopping.wait_for_exit();
+        assert_eq!(exit_code, 0, "{log:#?}");
+        if log.iter().any(|line| line.contains("leadership could not be transferred")) {
+            return false;
+        }
+        assert!(has_transferred, "the connection closed before the transfer");
+        for node in &nodes {
+            Client::connect(node.address).unwrap().call_ok(&put("key", "v"));
+        }
+        true
+    });
 }

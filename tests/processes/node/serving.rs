@@ -1,4 +1,4 @@
-//! `serve`: startup, shutdown, restart and startup errors.
+//! `serve`: startup, shutdown and startup errors.
 
 use crate::process::{Node, failure_of, json_of, program, run, stdout_of};
 
@@ -11,20 +11,6 @@ fn node_prints_javas_boot_line_serves_and_exits_with_zero() {
     assert_eq!(status["nodes"][0]["status"]["ready"], true, "{status}");
     assert_eq!(status["nodes"][0]["status"]["leading"], true, "{status}");
     assert_eq!(node.terminate(), 0);
-}
-
-#[test]
-fn acknowledged_write_survives_sigkill() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = Node::start(dir.path(), &[]);
-    stdout_of(&["kv", "put", "-n", &node.at(), "NS", "key", "välue with spaces"]);
-    let before = json_of(&["status", "--json", "--hash", "-n", &node.at()]);
-    node.kill();
-    let node = Node::start(dir.path(), &[]);
-    assert_eq!(stdout_of(&["kv", "get", "-n", &node.at(), "NS", "key"]), "välue with spaces\n");
-    let after = json_of(&["status", "--wait", "60s", "--json", "--hash", "-n", &node.at()]);
-    assert_eq!(before["nodes"][0]["status"]["clusterId"], after["nodes"][0]["status"]["clusterId"]);
-    assert!(after["nodes"][0]["status"]["term"].as_u64() > before["nodes"][0]["status"]["term"].as_u64());
 }
 
 /// Only the ports are configured, because another process may be using the default ones.

@@ -42,13 +42,12 @@ fn route_compares_all_members_and_skips_those_that_do_not_respond() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn only_the_given_address_decides_the_exit_code_of_route() {
     let dir = tempfile::tempdir().unwrap();
     let mut proxies = Vec::new();
     let nodes = cluster_behind(dir.path(), SLOW_ELECTIONS, |at, address| {
         proxies.truncate(at);
-        proxies.push(TcpProxy::to(address));
+        proxies.push(TcpProxy::to_peer_port(address));
         proxies[at].address
     });
     until_listed(&nodes);
@@ -57,7 +56,7 @@ fn only_the_given_address_decides_the_exit_code_of_route() {
     let cut = (leader(&nodes) + 1) % 3;
     let (lagging, current) = (&nodes[cut], &nodes[(cut + 1) % 3]);
     proxies[cut].set(State::Blocked);
-    proxies.iter().for_each(|proxy| proxy.set_blocked(lagging.pid(), true));
+    proxies.iter().for_each(|proxy| proxy.set_blocked(cut + 1, true));
     let _second = Broker::master(current, "b", "10.0.0.2:1", &["orders", "new"]);
 
     for topic in ["orders", "new"] {

@@ -192,7 +192,8 @@ fn broker_health_is_unknown_at_a_node_that_is_not_ready() {
     let mut nodes = three_nodes(dir.path(), &[]);
     let stopped = nodes.pop().unwrap().kill();
     drop(nodes);
-    let node = stopped.start_unready();
+    // By default it would be ready after three seconds, without a leader.
+    let node = stopped.start_once_with(&["-DserveAfterRecoveryWait=false"]);
     let status = format!("status --http {}", node.http());
     until("the health of the brokers is unknown", || {
         attempt(&node, &status).stdout.contains("brokers: unknown")

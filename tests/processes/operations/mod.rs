@@ -16,7 +16,7 @@ mod verbs;
 mod views;
 
 use crate::client::{Client, registration, request, with_counter};
-use crate::process::{Node, cluster_with, get, run, until};
+use crate::process::{Node, cluster_with, run, until};
 use raft_namesrv::test_kit::wire::RemotingCommand;
 use raft_namesrv::test_kit::wire::codes::request as code;
 use serde_json::Value;
@@ -37,7 +37,7 @@ fn three_nodes(dir: &Path, flags: &[&str]) -> Vec<Node> {
 /// A new cluster serves a moment before it reaches the newest cluster version and records its leader.
 fn until_history_has_begun(node: &Node) {
     until("the leader and the members are recorded", || {
-        let events = get(&node.http(), "/api/v1/changes?sections=cluster");
+        let events = node.get("/api/v1/changes?sections=cluster").body;
         events.contains("leaderElected") && events.contains("membersChanged")
     });
 }

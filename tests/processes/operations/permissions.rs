@@ -3,7 +3,7 @@
 use super::{
     Broker, assert_fails, attempt, eventually, records, single_node, state_hash, succeed, until_settled,
 };
-use crate::process::{Node, Play, until_broker_count};
+use crate::process::{NO_DIALS, Node, Play, until_broker_count};
 use crate::security::Files;
 
 /// Each verb, the subject of its record, and a part of that record.
@@ -31,7 +31,7 @@ fn enforce(node: &Node) {
 #[test]
 fn only_an_admin_may_operate_and_why_names_the_user() {
     let dir = tempfile::tempdir().unwrap();
-    let node = single_node(&dir.path().join("data"), &[]);
+    let node = single_node(&dir.path().join("data"), &[NO_DIALS]);
     let _broker = Broker::master(&node, "a", "10.0.0.1:1", &["orders", "other"]);
     let play = Play::start(&node.at(), &["--brokers", "19", "--topics", "2", "--period", "3600"]);
     until_broker_count([&node], 20);

@@ -6,7 +6,9 @@ use super::{
 };
 use crate::client::{Client, registration_in};
 use crate::operator::address_list;
-use crate::process::{Play, STABLE, brokers, free_address, leader, metric, until, until_broker_count};
+use crate::process::{
+    NO_DIALS, Play, STABLE, brokers, free_address, leader, metric, until, until_broker_count,
+};
 use serde_json::json;
 
 #[test]
@@ -123,7 +125,7 @@ fn verbs_fail_without_a_leader() {
 fn release_removes_the_brokers_that_the_guard_holds() {
     const HELD: usize = 4;
     let dir = tempfile::tempdir().unwrap();
-    let nodes = three_nodes(dir.path(), STABLE);
+    let nodes = three_nodes(dir.path(), &[STABLE, &[NO_DIALS]].concat());
     let (leading, follower) = (&nodes[leader(&nodes)], &nodes[(leader(&nodes) + 1) % 3]);
     assert_eq!(succeed(follower, "brokers release --json").json()["changed"], false);
     let play = Play::start(&address_list(&nodes), &["--brokers", "10", "--topics", "2", "--period", "3600"]);
@@ -136,7 +138,7 @@ fn release_removes_the_brokers_that_the_guard_holds() {
 
     let planned = succeed(follower, "brokers release --dry-run --json").json();
     assert_eq!(planned["brokers"].as_array().unwrap().len(), HELD, "{planned}");
-    assert_eq!(brokers(&leading.at()).len(), HELD + 1);
+    assert_eq!(brokers(leading).len(), HELD + 1);
 
     let address = planned["brokers"][0]["address"].as_str().unwrap();
     succeed(follower, &format!("brokers release {address}")).line("released 1 broker");

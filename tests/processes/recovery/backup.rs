@@ -1,113 +1,11 @@
-//! `backup`, `restore`, and settings export and import, following docs/runbooks/backup.md.
+//! `backup`, `restore`, and settings export and import, following docs/runbooks/backup.md. `tests/smoke` restores a whole
+//! cluster.
 
-use crate::client::{Client, registration};
-use crate::process::{
-    Node, Play, all_ready, failure_of, get, json_of, run, status, stdout_of, until, until_broker_count,
-};
+use crate::process::{Node, all_ready, failure_of, json_of, stdout_of};
 use crate::runbook_commands::Hosts;
+use crate::sample_data::{FORMAT_1, assert_filled, fill, write};
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown};
-
-/// A format 1 backup, taken from a cluster after [`fill`].
-pub(crate) const FORMAT_1: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/data/format-1.backup");
-
-/// Retries a write until it is acknowledged, because a busy machine causes elections.
-pub(crate) fn write(node: &Node, command: &[&str]) {
-    until("the write succeeds", || run(&[command, &["-n", &node.at()]].concat()).status.success());
-}
-
-/// Adds a route, a setting and a KV entry. The broker stays registered while the connection is open.
-pub(crate) fn fill(node: &Node) -> Client {
-    let mut broker = Client::connect(node.address).unwrap();
-    let register = registration("kept-broker", "0", "10.0.0.1:1", &["kept", "other"]);
-    let register = register.with("heartbeatTimeoutMillis", "3600000");
-    until("the broker is registered", || broker.call(&register).unwrap().code == 0);
-    write(node, &["settings", "set", "orderMessageEnable", "true"]);
-    write(node, &["kv", "put", "NS", "key", "value"]);
-    broker
-}
-
-pub(crate) fn assert_filled(node: &Node) {
-    for (command, expected) in [
-        (&["route", "kept"][..], "10.0.0.1:1"),
-        (&["why", "kept"], "kept new on kept-broker"),
-        (&["settings", "get", "orderMessageEnable"], "=true"),
-        (&["kv", "get", "NS", "key"], "value"),
-    ] {
-        let printed = stdout_of(&[command, &["--timeout-ms", "20000", "-n", &node.at()]].concat());
-        assert!(printed.contains(expected), "{command:?}: {printed}");
-    }
-}
-
-/// Grows a new cluster to three nodes following the runbook, then checks that it works without the first
-/// node.
-pub(crate) fn add_the_others(hosts: &Hosts, first: Node) {
-    let mut section = hosts.section("backup.md", "Add the other nodes");
-    let others = [1, 2].map(|host| {
-        fs::remove_dir_all(hosts.data(host)).unwrap();
-        let node = section.serve(host);
-        section.repeat("members add");
-        node
-    });
-    section.repeat("status");
-    all_ready(&others);
-    drop(first);
-    write(&others[0], &["kv", "put", "NS", "new", "value"]);
-    all_ready(&others);
-    others.iter().for_each(assert_filled);
-}
-
-#[test]
-fn backup_under_load_restores_as_a_new_three_node_cluster() {
-    let dir = tempfile::tempdir().unwrap();
-    let hosts = Hosts::new(dir.path());
-    let nodes = [0, 1, 2].map(|host| hosts.member(host));
-    all_ready(&nodes);
-    let _broker = fill(&nodes[0]);
-    let play =
-        Play::start(&nodes[1].at(), &["--brokers", "2", "--topics", "100", "--change-every-ms", "100"]);
-    until_broker_count(&nodes, 3);
-    let file = hosts.file("namesrv.backup");
-    for (at, node) in nodes.iter().enumerate() {
-        write(&nodes[(at + 1) % 3], &["kv", "put", "NS", &at.to_string(), "acknowledged by another node"]);
-        write(node, &["backup", &file]);
-        let made = json_of(&["backup", "show", &file, "--json"]);
-        assert!(
-            made["kvEntries"] == at + 2 && made["madeByNode"] == at + 1 && made["stale"] == false,
-            "{made}"
-        );
-    }
-    let mut section = hosts.section("backup.md", "Back up");
-    section.repeat("backup");
-    let shown = section.run("backup show");
-    assert_eq!(fs::metadata(&file).unwrap().mode() & 0o777, 0o600);
-    write(&nodes[0], &["kv", "put", "NS", "key", "after the backup"]);
-    let old = status(&nodes[0]);
-    assert!(
-        shown.contains(old["clusterId"].as_str().unwrap()) && shown.contains("orderMessageEnable=true"),
-        "{shown}"
-    );
-    drop((nodes, play));
-
-    fs::remove_dir_all(hosts.data(0)).unwrap();
-    let mut section = hosts.section("backup.md", "Restore");
-    section.run("restore");
-    let token = hosts.file("token");
-    fs::write(&token, section.run("token")).unwrap();
-    let first = section.serve(0);
-    first.boot_line();
-    // A wrong token is refused even on loopback.
-    stdout_of(&["users", "list", "--token-file", &token, "--http", &first.http()]);
-    let new = status(&first);
-    assert_ne!(new["clusterId"], old["clusterId"]);
-    assert!(new["revision"].as_u64().unwrap() > old["revision"].as_u64().unwrap() + 1_000_000, "{new}");
-    assert_filled(&first);
-    // The watcher has seen a write that the backup lacks.
-    let resumed = get(&first.http(), &format!("/api/v1/watch?from={}", old["revision"]));
-    assert!(resumed.contains(" 409 "), "{resumed}");
-    add_the_others(&hosts, first);
-}
 
 #[test]
 #[ignore = "needs root, to create files for another user"]

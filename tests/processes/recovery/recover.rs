@@ -1,8 +1,8 @@
 //! `recover`, following docs/runbooks/lost-quorum.md, and `verify`.
 
 use crate::process::{Node, all_ready, failure_of, json_of, status, stdout_of};
-use crate::recovery::backup::{FORMAT_1, add_the_others, assert_filled, fill, write};
 use crate::runbook_commands::Hosts;
+use crate::sample_data::{FORMAT_1, add_the_others, assert_filled, fill, write};
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::FileExt;

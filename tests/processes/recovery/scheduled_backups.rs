@@ -5,8 +5,8 @@ use crate::process::{
     Node, all_ready, failure_of, json_of, metric, program_ignoring_sigxfsz, run, stable_cluster, stdout_of,
     until,
 };
-use crate::recovery::backup::{FORMAT_1, write};
 use crate::runbook_commands::Hosts;
+use crate::sample_data::{FORMAT_1, write};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs::{self, File};

@@ -4,7 +4,7 @@ use crate::operator::{healthy, until_exits, until_prints};
 use crate::process::{
     Node, StoppedNode, all_ready, cluster, exit_status, get, leader, program, status, stdout_of, until,
 };
-use crate::recovery::backup::write;
+use crate::sample_data::write;
 use std::io::Read;
 use std::net::TcpStream;
 use std::path::Path;
@@ -105,7 +105,7 @@ fn old_majority_that_returns_later_serves_and_an_unrelated_cluster_closes_no_por
     until_prints(5, &format!("alerts --http {}", new.http()), "Both have a majority");
 
     let first = new.kill().wiped();
-    let unrelated = crate::recovery::backup::FORMAT_1;
+    let unrelated = crate::sample_data::FORMAT_1;
     stdout_of(&["restore", unrelated, "--data", text(first.data()), "--member", &alone]);
     let _unrelated = first.start();
     let last = old.into_iter().map(Node::kill).collect::<Vec<_>>().remove(0).start_unready();

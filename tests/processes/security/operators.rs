@@ -87,7 +87,7 @@ fn five_commands_give_an_enforced_cluster_and_each_person_one_credential() {
         let token = quietly(&format!("users put {name} --role {role} -n {} {by}", node.at()));
         format!("--token-file {}", files.write(name, &token))
     };
-    until("the version has risen", || get(&nodes[0].http(), "/metrics").contains("cluster_version 10"));
+    until("the version has risen", || nodes[0].get("/metrics").body.contains("cluster_version 10"));
     let ops = put("ops", "operator", &nodes[0], &first);
     for node in &nodes {
         until_exits(0, &format!("users list -n {} {ops}", node.at()));

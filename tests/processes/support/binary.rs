@@ -1,12 +1,13 @@
 //! Runs the binary named by `$BIN`, or else the one that cargo built. Black-box suites use this module so
 //! that they can also check a release build or an installed binary.
 
-use crate::process::{Node, command_for, free_address, get, until};
+use crate::process::{Node, command_for, free_address, until};
 use std::path::Path;
 use std::process::Command;
 
 /// Long enough that a busy machine causes no election, which would fail an in-flight write.
-const STABLE_LEADER: [&str; 2] = ["-DelectionTimeoutMinMillis=3000", "-DelectionTimeoutMaxMillis=4000"];
+pub(super) const STABLE_LEADER: [&str; 2] =
+    ["-DelectionTimeoutMinMillis=3000", "-DelectionTimeoutMaxMillis=4000"];
 
 pub(crate) fn path() -> String {
     let named = std::env::var("BIN").ok().filter(|path| !path.is_empty());
@@ -43,7 +44,7 @@ pub(crate) fn cluster(dir: &Path, size: usize, flags: &[&str]) -> Vec<Node> {
     for node in &nodes {
         node.boot_line();
         until("all nodes have published their addresses", || {
-            let response = get(&node.http(), "/rocketmq/nsaddr");
+            let response = node.get("/rocketmq/nsaddr").body;
             nodes.iter().all(|node| response.contains(&node.at()))
         });
     }

@@ -2,7 +2,7 @@
 //! `src/liveness/tests` and `tests/sim`.
 
 use crate::client::{Client, registration};
-use crate::process::{Node, Play, get, metric, removed, until, until_broker_count, why_removed};
+use crate::process::{Node, Play, metric, removed, until, until_broker_count, why_removed};
 use std::time::Duration;
 
 /// Timeout for a broker that sends a heartbeat every second.
@@ -35,7 +35,7 @@ pub(crate) fn live_broker_on_all_nodes(nodes: &[Node]) -> Play {
 pub(crate) fn until_registered(nodes: &[Node], count: u64) {
     const ACKNOWLEDGED: &str = "rocketmq_namesrv_request_duration_seconds_count{code=\"103\",result=\"0\"}";
     for node in nodes {
-        until("brokers register", || get(&node.http(), "/metrics").contains(ACKNOWLEDGED));
+        until("brokers register", || node.get("/metrics").body.contains(ACKNOWLEDGED));
         until("all brokers register", || metric::<u64>(node, ACKNOWLEDGED) >= count);
     }
 }

@@ -1,9 +1,8 @@
 //! Helpers that act as an operator: they read `status` and run the commands from a runbook or alert.
 
-use crate::docs::examples::runbook_arguments;
-use crate::process::{Node, PATIENCE, get, json_of, run, until};
+use crate::examples::runbook_arguments;
+use crate::process::{Node, json_of, retry, run, until};
 use serde_json::Value;
-use std::time::Instant;
 
 /// Returns a runbook's commands in order, without the program name and with the replacements applied.
 pub(crate) fn commands_of<const N: usize>(page: &str, replacements: &[(&str, &str)]) -> [String; N] {
@@ -21,19 +20,14 @@ pub(crate) fn until_exits(code: i32, command: &str) -> String {
 
 /// Like [`until_exits`], but stdout must also contain `text`.
 pub(crate) fn until_prints(code: i32, command: &str, text: &str) -> String {
-    let start = Instant::now();
-    loop {
+    retry(|| {
         let output = run(&command.split_whitespace().collect::<Vec<_>>());
         let stdout = String::from_utf8_lossy(&output.stdout);
         if output.status.code() == Some(code) && stdout.contains(text) {
-            return stdout.into_owned();
+            return Ok(stdout.into_owned());
         }
-        assert!(
-            start.elapsed() < PATIENCE,
-            "{command}: timed out waiting for exit code {code} and '{text}': {output:?}"
-        );
-        std::thread::park_timeout(PATIENCE / 500);
-    }
+        Err(format!("`{command}` exits with {code} and prints '{text}': {output:?}"))
+    })
 }
 
 /// Waits until the cluster is healthy, and returns the node's view of it.
@@ -48,22 +42,14 @@ pub(crate) fn alerted(node: &Node, keys: &[&str]) -> Value {
 
 /// Like [`alerted`], without waiting for an alert that ends only after a long time.
 pub(crate) fn alerted_apart_from(node: &Node, keys: &[&str], lingering: &str) -> Value {
-    let start = Instant::now();
-    loop {
+    retry(|| {
         let shown: Value = until_exits(5, &format!("status --json --http {}", node.http())).parse().unwrap();
-        if shown["alerts"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|alert| &alert["key"])
-            .filter(|key| *key != lingering)
-            .eq(keys)
-        {
-            return shown;
+        let raised = shown["alerts"].as_array().unwrap().iter().map(|alert| &alert["key"]);
+        if raised.filter(|key| *key != lingering).eq(keys) {
+            return Ok(shown);
         }
-        assert!(start.elapsed() < PATIENCE, "timed out waiting for {keys:?}: {:#}", shown["alerts"]);
-        std::thread::park_timeout(PATIENCE / 500);
-    }
+        Err(format!("the alerts are {keys:?}: {:#}", shown["alerts"]))
+    })
 }
 
 /// Joins the nodes' RocketMQ addresses in the format that clients use.
@@ -73,8 +59,6 @@ pub(crate) fn address_list(nodes: &[Node]) -> String {
 
 /// Waits until every node's address list for clients has exactly these nodes.
 pub(crate) fn until_listed(nodes: &[Node]) {
-    let body = format!("\r\n\r\n{}", address_list(nodes));
-    until("all nodes are listed", || {
-        nodes.iter().all(|node| get(&node.http(), "/rocketmq/nsaddr").ends_with(&body))
-    });
+    let body = address_list(nodes);
+    until("all nodes are listed", || nodes.iter().all(|node| node.get("/rocketmq/nsaddr").body == body));
 }

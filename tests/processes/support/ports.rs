@@ -1,4 +1,4 @@
-//! Ports on 127.0.0.1 that belong to one test. `tests/in_process` shares this file.
+//! Ports on 127.0.0.1 that belong to one test. `tests/in_process` and the tests of `raft` share this file.
 
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::ops::Range;

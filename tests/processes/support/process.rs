@@ -1,7 +1,9 @@
 //! Runs the binary, either to completion or as a node.
 
+use super::http::{Connection, Response};
 pub(crate) use super::ports::free_address;
 use super::ports::reserve_ports;
+use std::cell::RefCell;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::fs::PermissionsExt;
@@ -23,6 +25,10 @@ pub(crate) const STABLE: &[&str] = &["-DelectionTimeoutMinMillis=10000", "-Delec
 /// Flags for tests that wait for the loss of a node to be detected, and need a stable leader until then.
 pub(crate) const SLOW_ELECTIONS: &[&str] =
     &["-DelectionTimeoutMinMillis=800", "-DelectionTimeoutMaxMillis=1200"];
+
+/// A flag for tests that need the eviction guard to hold killed [`Play`] brokers. A node that dials their closed ports
+/// removes them after 5 s.
+pub(crate) const NO_DIALS: &str = "-DbrokerProbeTimeoutSeconds=0";
 
 pub(crate) fn program() -> Command {
     command_for(env!("CARGO_BIN_EXE_raft-namesrv"))
@@ -103,6 +109,7 @@ pub(crate) struct Node {
     pub(crate) address: SocketAddr,
     peers: SocketAddr,
     http: SocketAddr,
+    connection: RefCell<Connection>,
     stdout: Receiver<String>,
     data: PathBuf,
     arguments: Vec<String>,
@@ -248,12 +255,27 @@ impl Node {
         std::thread::spawn(move || early.into_iter().chain(log).try_for_each(|line| sender.send(line)));
         let log = later;
         let arguments = flags.iter().map(|argument| (*argument).to_owned()).collect();
-        Ok(Self { child, address, peers, http, stdout, data: data.to_owned(), arguments, startup_log, log })
+        let (connection, data) = (RefCell::default(), data.to_owned());
+        Ok(Self { child, address, peers, http, connection, stdout, data, arguments, startup_log, log })
     }
 
     /// The HTTP address.
     pub(crate) fn http(&self) -> String {
         self.http.to_string()
+    }
+
+    /// Sends an HTTP GET. All calls share one connection, so use this for polling.
+    pub(crate) fn get(&self, path: &str) -> Response {
+        self.connection.borrow_mut().get(self.http, path)
+    }
+
+    /// Reads a document of the JSON API. Waits while the node is not ready to serve it.
+    fn json(&self, path: &str) -> serde_json::Value {
+        retry(|| match self.get(path) {
+            Response { status: 200, body } => Ok(body.parse().unwrap()),
+            Response { status: 503, body } => Err(format!("{path} is served: {body}")),
+            Response { status, body } => panic!("{path}: {status} {body}"),
+        })
     }
 
     pub(crate) fn data(&self) -> &Path {
@@ -409,9 +431,7 @@ pub(crate) fn cluster_behind(
 
 /// Waits until all nodes are ready.
 pub(crate) fn all_ready(nodes: &[Node]) {
-    until("all nodes are ready", || {
-        nodes.iter().all(|node| get(&node.http(), "/readyz").starts_with("HTTP/1.1 200"))
-    });
+    until("all nodes are ready", || nodes.iter().all(|node| node.get("/readyz").status == 200));
 }
 
 fn try_cluster(
@@ -448,8 +468,7 @@ pub(crate) fn free_default_addresses() -> [String; 2] {
 
 /// Returns a node's own status, even if it has no leader.
 pub(crate) fn status(node: &Node) -> serde_json::Value {
-    let response = get(&node.http(), "/api/v1/status");
-    response.split_once("\r\n\r\n").and_then(|(_, body)| serde_json::from_str(body).ok()).unwrap_or_default()
+    node.get("/api/v1/status").body.parse().unwrap_or_default()
 }
 
 /// Waits for a leader and returns its index.
@@ -464,12 +483,15 @@ pub(crate) fn leader(nodes: &[Node]) -> usize {
 
 /// Reads a metric. `name` includes the labels exactly as they are exported.
 pub(crate) fn metric<T: FromStr>(node: &Node, name: &str) -> T {
-    metric_at(&node.http(), name)
+    metric_in(&node.get("/metrics").body, name)
 }
 
 /// Like [`metric`], for an HTTP address.
 pub(crate) fn metric_at<T: FromStr>(http: &str, name: &str) -> T {
-    let metrics = get(http, "/metrics");
+    metric_in(&get(http, "/metrics"), name)
+}
+
+fn metric_in<T: FromStr>(metrics: &str, name: &str) -> T {
     let value = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     value.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("no {name} in {metrics}"))
 }
@@ -482,9 +504,10 @@ pub(crate) fn removed(node: &Node) -> (u64, u64) {
 
 /// Returns a node's history records of one kind for a broker.
 pub(crate) fn history(node: &Node, broker: &str, kind: &str) -> Vec<String> {
-    let history = json_of(&["why", broker, "--json", "--timeout-ms", "20000", "-n", &node.at()]);
-    let records = history["records"].as_array().unwrap().iter();
-    let wanted = records.filter(|record| record["kind"] == kind);
+    let history = node.json(&format!("/api/v1/history?about={broker}"));
+    let records = history["records"].as_array().unwrap();
+    assert!(history["known"] == true || !records.is_empty(), "no record of {broker}: {history}");
+    let wanted = records.iter().filter(|record| record["kind"] == kind);
     wanted.map(|record| record["what"].as_str().unwrap().to_owned()).collect()
 }
 
@@ -496,7 +519,7 @@ pub(crate) fn why_removed(node: &Node, address: &str) -> Vec<String> {
 /// Waits until every node has exactly `count` brokers.
 pub(crate) fn until_broker_count<'a>(nodes: impl IntoIterator<Item = &'a Node>, count: usize) {
     for node in nodes {
-        until(&format!("{count} brokers at node {}", node.at()), || brokers(&node.at()).len() == count);
+        until(&format!("{count} brokers at node {}", node.at()), || brokers(node).len() == count);
     }
 }
 
@@ -529,8 +552,8 @@ impl Drop for Play {
 }
 
 /// Returns the addresses of all brokers that a node knows.
-pub(crate) fn brokers(at: &str) -> Vec<String> {
-    let listed = json_of(&["brokers", "--json", "--timeout-ms", "20000", "-n", at]);
+pub(crate) fn brokers(node: &Node) -> Vec<String> {
+    let listed = node.json("/api/v1/brokers");
     let address = |broker: &serde_json::Value| broker["address"].as_str().unwrap().to_owned();
     listed.as_array().unwrap().iter().map(address).collect()
 }
@@ -547,12 +570,22 @@ pub(crate) fn get(address: &str, path: &str) -> String {
 
 /// Polls `condition` until it is true. Panics after [`PATIENCE`].
 pub(crate) fn until(what: &str, mut condition: impl FnMut() -> bool) {
+    retry(|| if condition() { Ok(()) } else { Err(what.to_owned()) });
+}
+
+/// Repeats `attempt` until it succeeds. Its error says what is awaited, for the panic after [`PATIENCE`].
+pub(crate) fn retry<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
     let start = Instant::now();
-    while !condition() {
-        assert!(start.elapsed() < PATIENCE, "timed out waiting until {what}");
-        // Back off, so that short waits end promptly and long ones add no load.
-        let pause = (start.elapsed() / 8).clamp(Duration::from_millis(5), Duration::from_millis(100));
-        std::thread::park_timeout(pause);
+    loop {
+        let attempt_start = Instant::now();
+        match attempt() {
+            Ok(value) => return value,
+            Err(what) => assert!(start.elapsed() < PATIENCE, "timed out waiting until {what}"),
+        }
+        // Back off, so that short waits end promptly and long ones add no load. An attempt that starts a process is
+        // slow on a busy machine, and then rests for as long as it took.
+        let backoff = (start.elapsed() / 8).clamp(Duration::from_millis(5), Duration::from_millis(100));
+        std::thread::park_timeout(attempt_start.elapsed().clamp(backoff, Duration::from_millis(500)));
     }
 }
 

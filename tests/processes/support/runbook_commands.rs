@@ -1,6 +1,7 @@
 //! Runs runbook commands as printed, with the test's addresses and files substituted for the examples.
 
-use crate::docs::examples::runbook_arguments;
+use crate::binary::STABLE_LEADER;
+use crate::examples::runbook_arguments;
 use crate::process::{Node, free_address, program, run, stdout_of, until};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -41,7 +42,9 @@ impl Hosts {
     pub(crate) fn serve(&self, host: usize, command: &str) -> Node {
         let ([clients, peers], mut serve) = (&self.addresses[host], program());
         serve.args(self.words(host, command));
-        serve.args(["--listen", clients, "--peer-listen", peers, "--http-listen", "127.0.0.1:0"]);
+        serve
+            .args(["--listen", clients, "--peer-listen", peers, "--http-listen", "127.0.0.1:0"])
+            .args(STABLE_LEADER);
         Node::spawn(serve)
     }
 

@@ -1,7 +1,7 @@
 //! A TCP proxy in front of a node, for brokers or peers, that a test can block.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::io::{BufRead, BufReader, Read, Write};
+use std::collections::BTreeSet;
+use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Condvar, Mutex};
 
@@ -24,14 +24,15 @@ pub(crate) struct TcpProxy {
 
 struct Forwarder {
     to: SocketAddr,
+    reads_handshake: bool,
     shared: Mutex<ProxyState>,
     changed: Condvar,
 }
 
 struct ProxyState {
     state: State,
-    /// Processes that are blocked even while the proxy is open.
-    blocked_processes: BTreeSet<u32>,
+    /// The ids of the nodes that are blocked even while the proxy is open.
+    blocked_callers: BTreeSet<u64>,
     streams: Vec<TcpStream>,
     /// The forwarded bytes, once a test has enabled recording.
     recorded: Option<Vec<u8>>,
@@ -39,13 +40,23 @@ struct ProxyState {
 
 impl TcpProxy {
     pub(crate) fn to(node: SocketAddr) -> Self {
+        Self::start(node, false)
+    }
+
+    /// A proxy that learns each caller's id from the peer handshake, so that it can block single nodes.
+    pub(crate) fn to_peer_port(node: SocketAddr) -> Self {
+        Self::start(node, true)
+    }
+
+    fn start(node: SocketAddr, reads_handshake: bool) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let forwarder = Arc::new(Forwarder {
             to: node,
+            reads_handshake,
             shared: Mutex::new(ProxyState {
                 state: State::Open,
-                blocked_processes: BTreeSet::new(),
+                blocked_callers: BTreeSet::new(),
                 streams: Vec::new(),
                 recorded: None,
             }),
@@ -55,7 +66,7 @@ impl TcpProxy {
         std::thread::spawn(move || {
             for client in listener.incoming().map_while(Result::ok) {
                 let forwarder = accepting.clone();
-                std::thread::spawn(move || forwarder.connect(client));
+                std::thread::spawn(move || forwarder.connect(&client));
             }
         });
         Self { address, forwarder }
@@ -65,21 +76,19 @@ impl TcpProxy {
         let mut shared = self.forwarder.shared.lock().unwrap();
         shared.state = state;
         if state == State::Closed {
-            for stream in shared.streams.drain(..) {
-                // This fails if the peer has already closed the connection.
-                let _ = stream.shutdown(Shutdown::Both);
-            }
+            close(&std::mem::take(&mut shared.streams));
         }
         self.forwarder.changed.notify_all();
     }
 
-    /// Blocks or unblocks the connections from one process.
-    pub(crate) fn set_blocked(&self, process: u32, blocked: bool) {
+    /// Blocks or unblocks the connections from the node with this id.
+    pub(crate) fn set_blocked(&self, caller: usize, blocked: bool) {
+        assert!(self.forwarder.reads_handshake, "this proxy does not know its callers");
         let mut shared = self.forwarder.shared.lock().unwrap();
         if blocked {
-            shared.blocked_processes.insert(process);
+            shared.blocked_callers.insert(caller as u64);
         } else {
-            shared.blocked_processes.remove(&process);
+            shared.blocked_callers.remove(&(caller as u64));
         }
         self.forwarder.changed.notify_all();
     }
@@ -98,89 +107,78 @@ impl Drop for TcpProxy {
 
 impl Forwarder {
     /// Waits while the connection is blocked. Returns false if the proxy is closed.
-    fn wait_until_open(&self, origin: &Origin) -> bool {
-        loop {
-            // Check without holding the lock: it can be slow, and must not stall other connections.
-            let processes = self.shared.lock().unwrap().blocked_processes.clone();
-            let is_blocked = processes.iter().any(|process| origin.is(*process));
-            let shared = self.shared.lock().unwrap();
-            if shared.blocked_processes != processes {
-                continue;
-            }
-            if shared.state == State::Closed || (shared.state == State::Open && !is_blocked) {
-                return shared.state == State::Open;
-            }
-            drop(self.changed.wait(shared).unwrap());
-        }
+    fn wait_until_open(&self, caller: Option<u64>) -> bool {
+        let is_blocked = |shared: &mut ProxyState| match shared.state {
+            State::Open => caller.is_some_and(|id| shared.blocked_callers.contains(&id)),
+            State::Blocked => true,
+            State::Closed => false,
+        };
+        self.changed.wait_while(self.shared.lock().unwrap(), is_blocked).unwrap().state == State::Open
     }
 
-    fn connect(self: Arc<Self>, client: TcpStream) {
-        let (Ok(peer), Ok(local)) = (client.peer_addr(), client.local_addr()) else { return };
-        let origin = Origin { ports: [peer.port(), local.port()], known: Mutex::default() };
-        if !self.wait_until_open(&origin) {
-            return;
+    /// An error only ends this connection.
+    fn connect(&self, client: &TcpStream) -> io::Result<()> {
+        if !self.wait_until_open(None) {
+            return Ok(());
         }
-        let Ok(server) = TcpStream::connect(self.to) else { return };
+        let server = &TcpStream::connect(self.to)?;
         {
             let mut shared = self.shared.lock().unwrap();
             if shared.state == State::Closed {
-                return;
+                return Ok(());
             }
             shared.streams.extend([client.try_clone().unwrap(), server.try_clone().unwrap()]);
         }
-        let from_client = client.try_clone().unwrap();
-        let to_server = server.try_clone().unwrap();
-        std::thread::scope(|scope| {
-            scope.spawn(|| self.forward(&origin, from_client, to_server));
-            self.forward(&origin, server, client);
-        });
+        let forwarded = self.forward_both_ways(client, server);
+        close([client, server]);
+        forwarded
     }
 
-    fn forward(&self, origin: &Origin, mut from: TcpStream, mut to: TcpStream) {
+    fn forward_both_ways(&self, mut client: &TcpStream, server: &TcpStream) -> io::Result<()> {
+        let (mut caller, mut hello) = (None, Vec::new());
+        if self.reads_handshake {
+            // The challenge is only a nonce, so a blocked caller learns nothing from it.
+            client.write_all(&read_frame(server)?)?;
+            hello = read_frame(client)?;
+            caller = Some(raft::claimed_caller(&hello[size_of::<u32>()..])?);
+        }
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                self.forward(caller, hello.as_slice().chain(client), server);
+                close([client, server]);
+            });
+            self.forward(caller, server, client);
+            close([client, server]);
+        });
+        Ok(())
+    }
+
+    fn forward(&self, caller: Option<u64>, mut from: impl Read, mut to: &TcpStream) {
         let mut bytes = [0; 16 << 10];
         loop {
             let read = from.read(&mut bytes).unwrap_or(0);
             if let Some(recorded) = &mut self.shared.lock().unwrap().recorded {
                 recorded.extend_from_slice(&bytes[..read]);
             }
-            if !self.wait_until_open(origin) || read == 0 || to.write_all(&bytes[..read]).is_err() {
-                let _ = from.shutdown(Shutdown::Both);
-                let _ = to.shutdown(Shutdown::Both);
+            if !self.wait_until_open(caller) || read == 0 || to.write_all(&bytes[..read]).is_err() {
                 return;
             }
         }
     }
 }
 
-/// Where a connection comes from.
-struct Origin {
-    /// Source and destination ports.
-    ports: [u16; 2],
-    /// Cached results of [`Origin::is`].
-    known: Mutex<BTreeMap<u32, bool>>,
+fn close<'a>(streams: impl IntoIterator<Item = &'a TcpStream>) {
+    for stream in streams {
+        // This fails if the peer has already closed the connection.
+        let _ = stream.shutdown(Shutdown::Both);
+    }
 }
 
-impl Origin {
-    /// Returns whether `process` opened the connection. Assumes that it did if the socket is already closed.
-    fn is(&self, process: u32) -> bool {
-        let holds = |socket: String| {
-            let files = std::fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
-            files.filter_map(|file| std::fs::read_link(file.path()).ok()).any(|to| to.as_os_str() == &*socket)
-        };
-        *self.known.lock().unwrap().entry(process).or_insert_with(|| self.socket().is_none_or(holds))
-    }
-
-    /// The socket of the connecting side, as `/proc/PID/fd` shows it.
-    fn socket(&self) -> Option<String> {
-        let [source, destination] = self.ports.map(|port| format!(":{port:04X}"));
-        // The kernel may skip a line while other sockets come and go.
-        (0..3).find_map(|_| {
-            let table = BufReader::new(std::fs::File::open("/proc/net/tcp").unwrap());
-            table.lines().map(Result::unwrap).find_map(|line| {
-                let fields: Vec<_> = line.split_whitespace().collect();
-                let matches = fields[1].ends_with(&source) && fields[2].ends_with(&destination);
-                (matches && fields[9] != "0").then(|| format!("socket:[{}]", fields[9]))
-            })
-        })
-    }
+/// Reads a handshake message, including its length prefix.
+fn read_frame(mut stream: &TcpStream) -> io::Result<Vec<u8>> {
+    let mut length = [0; size_of::<u32>()];
+    stream.read_exact(&mut length)?;
+    let mut frame = length.to_vec();
+    stream.take(u32::from_be_bytes(length).into()).read_to_end(&mut frame)?;
+    Ok(frame)
 }

@@ -34,7 +34,7 @@ fn each_workload_counts_its_requests_and_cleans_up() {
 
     let mixed = bench(&node, &["mixed"]);
     assert!(succeeded(&mixed, 0) > 0 && succeeded(&mixed, 1) > 0, "{mixed}");
-    assert!(brokers(&node.at()).is_empty());
+    assert!(brokers(&node).is_empty());
 
     assert!(succeeded(&bench(&node, &["writes"]), 0) > 0);
     assert!(!run(&["kv", "get", "bench", "0", "-n", &node.at()]).status.success());

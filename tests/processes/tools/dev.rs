@@ -4,6 +4,7 @@ use crate::process::{
     PATIENCE, command_for, failure_of, follow, program, run, send_sigterm, stdout_of, until,
 };
 use crate::tools::chaos::assert_no_violation;
+use crate::transcript::reserve_base_port;
 use rustix::process::{Pid, Signal, kill_process};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
@@ -163,7 +164,8 @@ fn suggested_commands_work_and_no_process_is_left_behind() {
 #[test]
 fn sigterm_during_startup_leaves_no_process_behind() {
     let dir = tempfile::tempdir().unwrap();
-    let mut child = spawn(dir.path(), port(7));
+    let (port, _lock) = reserve_base_port();
+    let mut child = spawn(dir.path(), port);
     until("a node is starting", || dir.path().join("node-1").exists());
     send_sigterm(&child);
     let status = child.wait().unwrap();
@@ -232,8 +234,9 @@ fn nodes_of_dev_and_chaos_end_with_their_killed_parent() {
 fn data_of_another_size_is_explained() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::create_dir(dir.path().join("node-3")).unwrap();
+    let (port, _lock) = reserve_base_port();
     let mut dev = program();
-    dev.args(["dev", "--nodes", "1", "--json", "--port", &port(50).to_string(), "--data"]).arg(dir.path());
+    dev.args(["dev", "--nodes", "1", "--json", "--port", &port.to_string(), "--data"]).arg(dir.path());
     let stderr = String::from_utf8(dev.stdin(Stdio::null()).output().unwrap().stderr).unwrap();
     assert!(stderr.contains("has the data of 3 nodes") && stderr.contains("Pass --nodes 3"), "{stderr}");
 }
@@ -241,9 +244,10 @@ fn data_of_another_size_is_explained() {
 #[test]
 fn run_with_too_many_nodes_does_not_change_the_advice() {
     let dir = tempfile::tempdir().unwrap();
+    let (port, _lock) = reserve_base_port();
     let dev = |nodes: &str| {
         let mut dev = program();
-        dev.args(["dev", "--nodes", nodes, "--json", "--port", &port(54).to_string(), "--data"]);
+        dev.args(["dev", "--nodes", nodes, "--json", "--port", &port.to_string(), "--data"]);
         dev.arg(dir.path()).stdin(Stdio::null());
         dev
     };

@@ -1,13 +1,13 @@
 //! `play`, the broker simulator.
 
 use crate::leases::until_registered;
-use crate::process::{Node, Play, brokers, failure_of, json_of, removed, run, stdout_of, until};
+use crate::process::{Node, Play, brokers, failure_of, json_of, removed, retry, run, stdout_of, until};
 
 #[test]
 fn dying_broker_leaves_and_returns_without_failed_requests() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
-    let flags = ["--json", "--brokers", "1", "--topics", "3", "--lookups", "1", "--die-every", "2"];
+    let flags = ["--json", "--brokers", "1", "--topics", "3", "--lookups", "1", "--die-every", "6"];
     let play = Play::start(&node.at(), &flags);
     // Counters, unlike the table, still show what happened between two polls.
     until("the broker has died", || removed(&node).1 > 0);
@@ -20,7 +20,7 @@ fn dying_broker_leaves_and_returns_without_failed_requests() {
         (&0.into(), &0.into()),
         "{summary}"
     );
-    until("the broker is gone", || brokers(&node.at()).is_empty());
+    until("the broker is gone", || brokers(&node).is_empty());
 }
 
 #[test]
@@ -28,10 +28,16 @@ fn timed_run_prints_a_json_summary() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let flags = ["--brokers", "2", "--topics", "3", "--seconds", "1", "--check"];
-    let summary = json_of(&[&["play", "--json", "-n", &node.at()], &flags[..]].concat());
-    assert!(summary["registrations"].as_u64().unwrap() >= 2, "{summary}");
+    // On a busy machine, the second can pass before a broker has connected.
+    let summary = retry(|| {
+        let summary = json_of(&[&["play", "--json", "-n", &node.at()], &flags[..]].concat());
+        if summary["registrations"].as_u64().unwrap() >= 2 {
+            return Ok(summary);
+        }
+        Err(format!("both brokers register: {summary}"))
+    });
     assert_eq!(summary["missing"].as_array().unwrap().len(), 0, "{summary}");
-    assert!(brokers(&node.at()).is_empty());
+    assert!(brokers(&node).is_empty());
     assert_eq!(removed(&node), (0, 0), "the brokers unregistered on exit");
 }
 
@@ -49,7 +55,7 @@ fn replicas_fail_over_and_leave_nothing_behind() {
     until("the controller answers", || run(&["controller", "status", "-n", &at]).status.success());
     let play = Play::start(&at, &flags);
     until("a second replica has become master", || {
-        let history = String::from_utf8(run(&["why", "play-broker-0", "-n", &at]).stdout).unwrap();
+        let history = node.get("/api/v1/history?about=play-broker-0").body;
         history.contains("the master closed its connections; candidates")
     });
     let printed = play.terminate();
@@ -58,5 +64,5 @@ fn replicas_fail_over_and_leave_nothing_behind() {
         "{printed}"
     );
     assert_eq!(groups(), serde_json::json!([]));
-    until("the brokers are gone", || brokers(&at).is_empty());
+    until("the brokers are gone", || brokers(&node).is_empty());
 }

@@ -1,16 +1,16 @@
 //! Runs the examples on a page in a shell, as a reader would, with the test build on the PATH.
 
 use super::examples::{Example, runnable};
-use crate::process::{Node, PATIENCE, command_for, free_address, send_sigterm, until};
+use crate::process::{Node, command_for, free_address, retry, send_sigterm, until};
 use std::collections::VecDeque;
+use std::net::{TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::Instant;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_raft-namesrv");
 
 /// A sequence of examples that a test must run in full and in order.
-pub(super) struct Transcript {
+pub(crate) struct Transcript {
     /// The working directory.
     dir: PathBuf,
     examples: VecDeque<Example>,
@@ -20,27 +20,27 @@ pub(super) struct Transcript {
 }
 
 impl Transcript {
-    pub(super) fn of(page: &str, dir: &Path) -> Self {
+    pub(crate) fn of(page: &str, dir: &Path) -> Self {
         Self::section(page, "", dir)
     }
 
-    pub(super) fn section(page: &str, heading: &str, dir: &Path) -> Self {
+    pub(crate) fn section(page: &str, heading: &str, dir: &Path) -> Self {
         let examples = runnable(page, heading).into();
         Self { dir: dir.to_owned(), examples, replacements: Vec::new(), exports: String::new() }
     }
 
     /// Replaces a string, such as an example address, in all later commands.
-    pub(super) fn replace(&mut self, from: &str, to: &str) {
+    pub(crate) fn replace(&mut self, from: &str, to: &str) {
         self.replacements.push((from.to_owned(), to.to_owned()));
     }
 
     /// Sets a variable for all later commands.
-    pub(super) fn export(&mut self, assignment: &str) {
+    pub(crate) fn export(&mut self, assignment: &str) {
         self.exports += &format!("export {assignment}\n");
     }
 
     /// Retries the next command, which exports this variable, until it has a value. Later commands get that.
-    pub(super) fn run_export(&mut self, variable: &str) {
+    pub(crate) fn run_export(&mut self, variable: &str) {
         let export = self.next(&format!("export {variable}=")).command;
         let mut value = Vec::new();
         until(&export, || {
@@ -52,13 +52,13 @@ impl Transcript {
     }
 
     /// Consumes the next example, which must start with this text.
-    pub(super) fn next(&mut self, start: &str) -> Example {
+    pub(crate) fn next(&mut self, start: &str) -> Example {
         let example = self.examples.pop_front().unwrap_or_else(|| panic!("the page lacks `{start}`"));
         assert!(example.command.starts_with(start), "expected `{start}`, found `{}`", example.command);
         example
     }
 
-    pub(super) fn shell(&self, command: &str) -> Command {
+    pub(crate) fn shell(&self, command: &str) -> Command {
         let command = self.replacements.iter().fold(command.to_owned(), |text, (a, b)| text.replace(a, b));
         let directory = Path::new(BINARY).parent().unwrap().display();
         let mut shell = command_for("bash");
@@ -68,37 +68,32 @@ impl Transcript {
     }
 
     /// Retries the next command until it succeeds and prints this text.
-    pub(super) fn run(&mut self, start: &str, text: &str) {
+    pub(crate) fn run(&mut self, start: &str, text: &str) {
         self.run_until(start, 0, text);
     }
 
     /// Like [`Self::run`], for any exit code. Retries because a busy machine can cause an election at any
     /// time.
-    pub(super) fn run_until(&mut self, start: &str, code: i32, text: &str) {
+    pub(crate) fn run_until(&mut self, start: &str, code: i32, text: &str) {
         let Example { command, output: shown, .. } = self.next(start);
         assert!(shown.is_empty() || shown.contains(text), "`{command}`: the page does not show '{text}'");
-        let started = Instant::now();
-        loop {
+        retry(|| {
             let output = self.shell(&command).output().unwrap();
             if output.status.code() == Some(code) && String::from_utf8_lossy(&output.stdout).contains(text) {
-                return;
+                return Ok(());
             }
-            assert!(
-                started.elapsed() < PATIENCE,
-                "`{command}`: no exit code {code} with '{text}': {output:?}"
-            );
-            std::thread::park_timeout(PATIENCE / 500);
-        }
+            Err(format!("`{command}` exits with {code} and prints '{text}': {output:?}"))
+        });
     }
 
     /// Starts the next command in the background.
-    pub(super) fn spawn(&mut self, start: &str) -> Job {
+    pub(crate) fn spawn(&mut self, start: &str) -> Job {
         let command = format!("exec {}", self.next(start).command.trim_end_matches('&'));
         Job(self.shell(&command).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap())
     }
 
     /// Runs a `serve` command on a host, with the host's ID, directory and ports instead of the example's.
-    pub(super) fn serve(&self, command: &str, host: &Host) -> Node {
+    pub(crate) fn serve(&self, command: &str, host: &Host) -> Node {
         let command = command
             .replace("--node-id 1 ", &format!("--node-id {} ", host.id))
             .replace("/var/lib/raft-namesrv", &format!("data-{}", host.id))
@@ -119,7 +114,7 @@ impl Drop for Transcript {
 }
 
 /// A background process that is sent SIGTERM when dropped, so that it can stop its children.
-pub(super) struct Job(pub(super) Child);
+pub(crate) struct Job(pub(crate) Child);
 
 impl Drop for Job {
     fn drop(&mut self) {
@@ -131,15 +126,27 @@ impl Drop for Job {
 }
 
 /// Loopback addresses that stand in for one host in the examples.
-pub(super) struct Host {
+pub(crate) struct Host {
     id: u8,
-    pub(super) client: String,
-    pub(super) peer: String,
-    pub(super) http: String,
+    pub(crate) client: String,
+    pub(crate) peer: String,
+    pub(crate) http: String,
 }
 
 impl Host {
-    pub(super) fn new(id: u8) -> Self {
+    pub(crate) fn new(id: u8) -> Self {
         Self { id, client: free_address(), peer: free_address(), http: free_address() }
     }
+}
+
+/// Reserves the ports for three nodes. `dev` and `cluster.sh` derive them from a base port. The UDP socket is
+/// the lock. The range is below the one that other tests use.
+pub(crate) fn reserve_base_port() -> (u16, UdpSocket) {
+    let reserve = |base: u16| {
+        let lock = UdpSocket::bind(("127.0.0.1", base)).ok()?;
+        let offsets = [0, 1, 2, 100, 101, 102, 200, 201, 202];
+        let is_free = |offset: &u16| TcpListener::bind(("127.0.0.1", base + offset)).is_ok();
+        offsets.iter().all(is_free).then_some((base, lock))
+    };
+    (12_000..12_100).step_by(3).find_map(reserve).expect("no free ports")
 }

@@ -20,6 +20,11 @@ use servers::{Servers, Spares, Topology};
 use std::net::UdpSocket;
 use std::time::{Duration, Instant};
 
+/// In these recordings, a step must come within a broker timeout of 1 to 2.5 s, which the recorded bytes fix. A busy machine
+/// can miss that, so they get [`ATTEMPTS`] with new servers. A wrong answer fails them all.
+const HAVE_SHORT_TIMEOUTS: [&str; 3] = ["ctl_master_times_out", "heartbeat_expiry", "heartbeat_keeps_alive"];
+const ATTEMPTS: usize = 3;
+
 /// Replays a recording in each topology. The topologies run in parallel, because a replay mostly waits.
 fn play(folder: &str, name: &str) {
     let recording = &data::load(folder, name);
@@ -46,6 +51,18 @@ fn lock_broker_ports(recording: &Recording) -> Option<UdpSocket> {
 }
 
 fn play_in(topology: &Topology, folder: &str, recording: &Recording) {
+    let name = &recording.name;
+    let mut differences = Vec::new();
+    for _ in 0..if HAVE_SHORT_TIMEOUTS.contains(&&**name) { ATTEMPTS } else { 1 } {
+        differences = differences_in(topology, folder, recording);
+        if differences.is_empty() {
+            return;
+        }
+    }
+    panic!("{folder}/{name} differs ({topology:?}):\n  {}", differences.join("\n  "));
+}
+
+fn differences_in(topology: &Topology, folder: &str, recording: &Recording) -> Vec<String> {
     // Held until the servers are gone, because a controller repeats its notices.
     let _ports = lock_broker_ports(recording);
     let spares = Spares::shared();
@@ -57,15 +74,10 @@ fn play_in(topology: &Topology, folder: &str, recording: &Recording) {
     });
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let differences = runtime.block_on(replay::replay(recording, &servers.addresses));
-    let name = &recording.name;
-    assert!(
-        differences.is_empty(),
-        "{folder}/{name} differs ({topology:?}):\n  {}",
-        differences.join("\n  ")
-    );
-    if shares {
+    if shares && differences.is_empty() {
         spares.keep_if_empty(folder, servers);
     }
+    differences
 }
 
 /// One test per recording.

@@ -1,9 +1,9 @@
 //! Finds the example commands on a page: the lines that start with `$ `.
 
-use super::read;
+use crate::repository::read;
 
 /// Commands that `cargo test` does not run, by prefix, each with the reason.
-pub(super) const EXCEPTIONS: [(&str, &str); 11] = [
+pub(crate) const EXCEPTIONS: [(&str, &str); 11] = [
     ("cargo install ", "it makes a release build; CI runs it"),
     ("cargo test ", "it is this test suite"),
     ("docker compose ", "it needs a Docker daemon; scripts/compose-test.sh runs it"),
@@ -21,15 +21,15 @@ pub(super) const EXCEPTIONS: [(&str, &str); 11] = [
 #[derive(Debug)]
 pub(crate) struct Example {
     /// The `## ` heading above the command; empty before the first heading.
-    pub(super) heading: String,
+    pub(crate) heading: String,
     /// The command on one line, without its comment.
     pub(crate) command: String,
     /// The output that the page shows below the command.
-    pub(super) output: String,
+    pub(crate) output: String,
 }
 
 /// All examples on a page, in order.
-pub(super) fn parse(text: &str) -> Vec<Example> {
+pub(crate) fn parse(text: &str) -> Vec<Example> {
     let text = text.replace("\\\n", " ");
     let mut examples = Vec::<Example>::new();
     let mut heading = "";

@@ -262,21 +262,29 @@ fn unread_http_responses_count_against_the_budget() {
             &[("namespace", &namespace), ("key", &key), ("value", &value)],
         ));
     }
-    let mut readers = Vec::new();
-    // One fits, and one may exceed the budget.
-    for status in ["200", "200", "503"] {
+    let ask = || {
         let mut reader = TcpStream::connect(node.http()).unwrap();
         reader.write_all(b"GET /api/v1/kv HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
+        reader
+    };
+    let assert_status = |mut reader: &TcpStream, status: &str| {
         let mut head = [0; 12];
         reader.read_exact(&mut head).unwrap();
         assert!(head.ends_with(status.as_bytes()), "{}", String::from_utf8_lossy(&head));
-        readers.push(reader);
-    }
+    };
+    // One fits, and one may exceed the budget. The node drops an unread response after 30 s, and on a busy machine it takes
+    // longer to encode the next one. So the test goes on as soon as that is charged.
+    let first = ask();
+    assert_status(&first, "200");
+    let second = ask();
+    until("both responses are charged", || budget(&node, "replies") > 47 * MIB);
+    assert_status(&ask(), "503");
     lookup(&mut client);
     assert!(budget(&node, "replies") > 47 * MIB);
-    drop(readers);
+    assert_status(&second, "200");
+    drop((first, second));
     until("the budget is free again", || budget(&node, "replies") == 0);
-    let all = crate::process::json_of(&["kv", "list", "--json", "-n", &node.at()]);
+    let all = crate::process::json_of(&["kv", "list", "--json", "--timeout-ms", "120000", "-n", &node.at()]);
     assert_eq!(all["n3"]["23"], value);
 }
 

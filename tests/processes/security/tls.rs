@@ -204,18 +204,18 @@ fn large_frames_reach_a_slow_reader_and_disconnects_are_seen() {
     for _ in 0..40 {
         reader.send(&request(206, &[])).unwrap();
     }
-    let mut received = 0;
-    until("all lists arrive", || {
-        let response = reader.next().unwrap();
-        // A list that has queued for too long gets SYSTEM_BUSY.
-        if response.code == 2 {
-            reader.send(&request(206, &[])).unwrap();
-        } else {
+    for _ in 0..40 {
+        until("the next list arrives", || {
+            let response = reader.next().unwrap();
+            // A list that has queued for too long gets SYSTEM_BUSY.
+            if response.code == 2 {
+                reader.send(&request(206, &[])).unwrap();
+                return false;
+            }
             assert!(response.body == list, "code {}, {} bytes", response.code, response.body.len());
-            received += 1;
-        }
-        received == 40
-    });
+            true
+        });
+    }
     drop(broker);
     until("the broker is removed", || crate::process::removed(&node) == (0, 1));
 }

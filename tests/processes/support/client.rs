@@ -10,6 +10,7 @@ use rustls::ClientConnection;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicI32, Ordering};
+use std::time::{Duration, Instant};
 use storage::command::DataVersion;
 
 static OPAQUE: AtomicI32 = AtomicI32::new(1);
@@ -97,6 +98,12 @@ pub(crate) fn compressed_registration(
     request(code::REGISTER_BROKER, &fields).with_body(body.finish().unwrap())
 }
 
+/// A node takes a close within 0.5 s of a response that took 2.5 s for a broker's request timeout, and keeps that broker.
+/// Returns how long to wait after the response to a request, so that a close is a disconnect on a busy machine too.
+pub(crate) fn wait_before_closing(sent: Instant) -> Duration {
+    Duration::from_secs((sent.elapsed() >= Duration::from_secs(2)).into())
+}
+
 pub(crate) struct Client {
     stream: TcpStream,
     tls: Option<ClientConnection>,
@@ -151,8 +158,10 @@ impl Client {
 
     /// Sends a request and reads its response.
     pub(crate) fn call(&mut self, command: &RemotingCommand) -> io::Result<RemotingCommand> {
+        let sent = Instant::now();
         self.send(command)?;
         let response = self.next()?;
+        std::thread::sleep(wait_before_closing(sent));
         assert_eq!(response.opaque, command.opaque, "response to a different request");
         Ok(response)
     }

@@ -58,6 +58,11 @@ fn replicas_fail_over_and_leave_nothing_behind() {
         let history = node.get("/api/v1/history?about=play-broker-0").body;
         history.contains("the master closed its connections; candidates")
     });
+    // `play` tries only once to remove its groups, which can fail while a replica takes its role.
+    until("the old master is in sync again", || {
+        let view: serde_json::Value = node.get("/api/v1/controller").body.parse().unwrap();
+        view["groups"][0]["syncStateSet"] == serde_json::json!([1, 2])
+    });
     let printed = play.terminate();
     assert!(
         printed.contains("is the master in epoch 1") && printed.contains("killing the master"),

@@ -11,7 +11,7 @@ set -euo pipefail
 
 old_release=22047765    # 0.1.4
 bridge_release=e228754b # 0.2.0
-last_release=e228754b   # 0.2.0
+last_release=a266857d   # 0.3.0
 
 case "${1:-}" in
   -h | --help) usage; exit 0 ;;

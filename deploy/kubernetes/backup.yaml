@@ -52,7 +52,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
-              image: raft-namesrv:0.3.0
+              image: raft-namesrv:0.4.0
               imagePullPolicy: IfNotPresent
               args:
                 - backup

@@ -126,7 +126,7 @@ spec:
                   app.kubernetes.io/instance: "raft-namesrv"
       containers:
         - name: raft-namesrv
-          image: raft-namesrv:0.3.0
+          image: raft-namesrv:0.4.0
           imagePullPolicy: IfNotPresent
           args: [serve]
           # Commands such as `backup FILE` write here.

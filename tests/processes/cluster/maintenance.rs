@@ -226,6 +226,7 @@ fn the_runbook_upgrades_on_trial_and_goes_back() {
     let write_settings =
         |more: &str| Files(dir.path()).write("settings", &format!("snapshotEntries=100\n{more}"));
     let new = cluster_with(dir.path(), &["-c", &write_settings("")]);
+    let known = status(&new[0])["knownVersion"].as_u64().unwrap();
     let empty: Vec<_> = new.into_iter().map(|node| node.kill().wiped()).collect();
     let mut nodes: Vec<_> = empty.iter().map(|node| node.start_with(command_for(&former))).collect();
     all_ready(&nodes);
@@ -244,12 +245,11 @@ fn the_runbook_upgrades_on_trial_and_goes_back() {
 
     write_settings(&format!("clusterVersionMax={held}\norderMessageEnable=true"));
     restart_all(&mut nodes, &program);
-    let status_line = format!("status -n {}", nodes[0].at());
-    until_prints(
-        0,
-        &status_line,
-        &format!("clusterVersionMax={held} at node 1, 2, 3 holds the cluster version"),
-    );
+    // Not every release has a cluster version of its own.
+    if known > held {
+        let note = format!("clusterVersionMax={held} at node 1, 2, 3 holds the cluster version");
+        until_prints(0, &format!("status -n {}", nodes[0].at()), &note);
+    }
     until_exits(0, &format!("settings set enableTopicList false -n {}", nodes[0].at()));
     for node in &nodes {
         let before: u64 = metric(node, SNAPSHOTS);
@@ -264,8 +264,11 @@ fn the_runbook_upgrades_on_trial_and_goes_back() {
 
     write_settings("orderMessageEnable=true");
     restart_all(&mut nodes, &program);
-    until("the version has risen", || nodes.iter().all(|node| version(node) > held));
-    until_prints(0, &format!("why --section cluster -n {}", nodes[0].at()), "the cluster version rose to");
+    until("the version is this build's", || nodes.iter().all(|node| version(node) == known));
+    if known > held {
+        let why = format!("why --section cluster -n {}", nodes[0].at());
+        until_prints(0, &why, "the cluster version rose to");
+    }
     writer.assert_nothing_is_lost(&nodes);
     until_states_are_equal(&nodes);
 }

@@ -233,7 +233,8 @@ impl Controller {
     /// Adds what only this node knows of a group.
     fn observe<'a>(&self, table: &'a RouteInfo, broker: &'a Name, survey: &'a Survey) -> Observed<'a> {
         let mut seen = Observed::new(table, broker, survey);
-        seen.registered_role = self.troubles.lock().registered_roles.of(&seen, self.runtime.unix_ms());
+        seen.unix_ms = self.runtime.unix_ms();
+        seen.registered_role = self.troubles.lock().registered_roles.of(&seen, seen.unix_ms);
         seen.lacking_topics = self.troubles.lock().uncopied.of(broker).map(|(id, _)| id).collect();
         seen.readmitted = self.readmissions.lock().follow(broker, &seen.group, Instant::now());
         seen.loss_policy = self.loss_policies.lock().of(&seen, Instant::now());

@@ -13,6 +13,7 @@ mod readmissions;
 mod restarts;
 mod set;
 mod strangers;
+mod unrecorded_epochs;
 mod winners;
 
 use super::contact_address;
@@ -184,6 +185,7 @@ impl Fleet {
     fn apply<T>(&self, sightings: &[Sighting], rule: impl Fn(&Observed<'_>) -> T) -> T {
         let survey = self.survey(NOW, sightings);
         let mut seen = Observed::new(&self.table, &self.names[0], &survey);
+        seen.unix_ms = self.unix_ms;
         seen.registered_role = self.registered_roles.of(&seen, self.unix_ms);
         rule(&seen)
     }

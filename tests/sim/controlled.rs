@@ -107,6 +107,8 @@ pub(crate) struct Groups {
     pub(crate) names: Vec<Name>,
     pub(crate) replicas: Vec<Replica>,
     pub(crate) timeout: Duration,
+    /// No producer sends.
+    pub(crate) is_idle: bool,
     lost_notices_percent: u64,
     is_imported: bool,
     next_replication: Moment,
@@ -206,7 +208,16 @@ impl Groups {
         let replicas: Vec<_> = members.zip(FIRST_HOST_ID..).map(replica).collect();
         record.lock().replicas = replicas.iter().map(|replica| Arc::downgrade(&replica.shared)).collect();
         let (dice, next_replication) = (Dice::of(seed, "groups", 0), Moment::ZERO);
-        Self { dice, names, replicas, timeout, lost_notices_percent: 0, is_imported: false, next_replication }
+        Self {
+            dice,
+            names,
+            replicas,
+            timeout,
+            is_idle: false,
+            lost_notices_percent: 0,
+            is_imported: false,
+            next_replication,
+        }
     }
 
     /// Returns the replicas that have not been replaced.

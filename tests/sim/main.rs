@@ -45,6 +45,7 @@ use std::sync::{Mutex, Once};
 use std::time::{Duration, Instant};
 use storage::deliberate_bug::Bug;
 use world::distance::Distance;
+use world::drills::Failure;
 use world::switchovers::Case;
 use world::{Outcome, World};
 
@@ -176,6 +177,18 @@ fn switchover_survives_every_fault_at_every_stage() {
     let (done, failed) = run_each(seeds, " SIM_ARGS='--ignored switchover'", |seed| {
         let case = cases[usize::try_from(seed).unwrap() % cases.len()];
         isolated(move || case.run(seed, single.is_some()))
+    });
+    assert!(failed.is_empty(), "{}", failures::summary(done.len(), &failed));
+}
+
+/// `SIM_SEED` selects one case.
+#[test]
+fn drill_in_an_idle_group_weakens_no_protection() {
+    let single = env_number("SIM_SEED");
+    let seeds = (single.unwrap_or(0)..).take(if single.is_some() { 1 } else { Failure::ALL.len() });
+    let (done, failed) = run_each(seeds, " SIM_ARGS=drill", |seed| {
+        let failure = Failure::ALL[usize::try_from(seed).unwrap() % Failure::ALL.len()];
+        isolated(move || failure.run_after_drill(seed, single.is_some()))
     });
     assert!(failed.is_empty(), "{}", failures::summary(done.len(), &failed));
 }

@@ -2,6 +2,7 @@
 
 mod controller_commands;
 pub(crate) mod distance;
+pub(crate) mod drills;
 mod evictions;
 mod failovers;
 pub(crate) mod freezes;

@@ -76,16 +76,18 @@ pub(super) fn has_lost_messages(seen: &Observed<'_>, id: i64) -> bool {
 pub(in crate::controller) fn outlasts_set(seen: &Observed<'_>, candidate: &Candidate) -> bool {
     let group = &*seen.group;
     let is_outlasted = |member: &i64| {
-        has_lost_messages(seen, *member)
+        // A candidate from an earlier epoch qualifies only if the offset at the member's election is known. Without
+        // that offset, the member's loss is only presumed.
+        let is_comparable = candidate.epoch >= restarts::last_shown_epoch(seen, *member)
+            || seen.table.election_offset(seen.broker).is_some();
+        is_comparable
+            && has_lost_messages(seen, *member)
             && seen.returned(*member).is_some_and(|log| log.max_offset < candidate.max_offset)
     };
     group.master.is_none()
         && group.sync_state_set.len() == 1
         && !seen.is_paused()
         && group.sync_state_set.iter().all(is_outlasted)
-        // A candidate from an earlier epoch qualifies only if the offset at the member's election is known. Without
-        // that offset, the member's loss is only presumed.
-        && (candidate.epoch >= restarts::last_epoch(group) || seen.table.election_offset(seen.broker).is_some())
         && veto(seen, candidate.id).is_ok()
 }
 

@@ -38,6 +38,8 @@ pub(in crate::controller) struct Observed<'a> {
     in_service: Duration,
     /// See [`Survey::is_partial`].
     pub(in crate::controller) is_partial: bool,
+    /// The deciding node's clock.
+    pub(in crate::controller) unix_ms: u64,
     /// The role that the recorded master has registered with, as far as this node knows.
     pub(in crate::controller) registered_role: Option<RegisteredRole>,
     /// The former masters that have only just returned to the set.
@@ -69,6 +71,7 @@ impl<'a> Observed<'a> {
             sightings: survey.of(broker),
             in_service,
             is_partial,
+            unix_ms: 0,
             registered_role: None,
             readmitted: BTreeSet::new(),
             loss_policy: LossPolicy::Unknown,
@@ -129,6 +132,23 @@ impl<'a> Observed<'a> {
         self.sightings_of(id).min_by_key(|sighting| sighting.age)
     }
 
+    /// Returns the heartbeats that `master` has sent in the epoch of the last election. An earlier one may show a tail that
+    /// has been cut since.
+    ///
+    /// A broker does not record an epoch that starts at the same offset as its last one, and then shows that one for its
+    /// whole term. Such heartbeats count if they have arrived since the election.
+    pub(super) fn sightings_in_term(&self, master: i64, epoch: i32) -> impl Iterator<Item = &'a Sighting> {
+        // In doubt, as after a correction of the clock, a heartbeat counts. That can cost a wait, but no message.
+        let elected_for =
+            self.group.notes.elected.and_then(|elected| self.unix_ms.checked_sub(elected.unix_ms));
+        let elected_for = elected_for.map_or(Duration::MAX, Duration::from_millis);
+        let in_term = self
+            .sightings_of(master)
+            .filter(move |s| s.heartbeat.epoch == epoch || s.heartbeat.epoch < epoch && s.age < elected_for);
+        let shown = in_term.clone().map(|sighting| sighting.heartbeat.epoch).max();
+        in_term.filter(move |sighting| Some(sighting.heartbeat.epoch) == shown)
+    }
+
     /// Returns the heartbeats that may describe a replica's present log. Around a restart, the order of arrival proves
     /// nothing: a partition or a paused node can deliver those of the earlier process last.
     fn possible_logs(&self, id: i64) -> impl Iterator<Item = &'a Heartbeat> {
@@ -167,7 +187,9 @@ impl<'a> Observed<'a> {
     /// records the end of its log as the start of the epoch. If that differs from what its slaves have recorded,
     /// they discard the epoch's messages, or never replicate again.
     pub(super) fn may_resume_epoch(&self, master: i64) -> bool {
-        let has_messages = |h: &Heartbeat| h.epoch >= self.group.master_epoch && h.max_offset > 0;
+        // A slave in the set shows that the epoch has begun, even if no broker has recorded it.
+        let has_begun = |h: &Heartbeat| h.epoch >= self.group.master_epoch || h.id != master;
+        let has_messages = |h: &Heartbeat| has_begun(h) && h.max_offset > 0;
         let mut in_sync = self.group.sync_state_set.iter().flat_map(|id| self.sightings_of(*id));
         self.sightings_of(master).any(is_running)
             && !in_sync.any(|sighting| has_messages(&sighting.heartbeat))

@@ -111,7 +111,8 @@ fn risks(seen: &Observed<'_>, id: i64) -> Vec<RestartRisk> {
     // Outside the set, a longer log from an earlier epoch counts only if this replica's log may have shrunk. Otherwise
     // the excess may be an earlier master's unacknowledged tail.
     let counts = |h: &&Heartbeat| {
-        h.max_offset > own && (is_member(h.id) || h.epoch >= last_epoch(group) || may_have_shrunk(seen, id))
+        h.max_offset > own
+            && (is_member(h.id) || h.epoch >= last_shown_epoch(seen, id) || may_have_shrunk(seen, id))
     };
     let mut longer: Vec<_> = others.clone().filter_map(|other| seen.returned(other)).filter(counts).collect();
     longer.sort_by_key(|h| h.max_offset);
@@ -122,6 +123,13 @@ fn risks(seen: &Observed<'_>, id: i64) -> Vec<RestartRisk> {
 /// Returns the epoch of the last master of a group that has none. Losing the master started the current epoch.
 pub(super) fn last_epoch(group: &ControlledGroup) -> i32 {
     group.notes.adopted_epoch.unwrap_or(group.master_epoch - 1)
+}
+
+/// Returns the epoch under which the last master's messages are filed, going by one of its members. That is an earlier one
+/// if the brokers have not recorded the last.
+pub(super) fn last_shown_epoch(seen: &Observed<'_>, member: i64) -> i32 {
+    let last = last_epoch(&seen.group);
+    seen.assured_log(member).map_or(last, |heartbeat| heartbeat.epoch.min(last))
 }
 
 /// Returns whether a newer id has returned at a replica's address, as after the replacement of its disk.

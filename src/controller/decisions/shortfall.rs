@@ -64,9 +64,7 @@ pub(super) fn is_unclean(seen: &Observed<'_>, id: i64) -> bool {
 
 /// Compares a replica's log with what `master` has confirmed in `epoch`.
 fn measure(seen: &Observed<'_>, id: i64, master: i64, epoch: i32) -> Option<Shortfall> {
-    // Only the master's heartbeats of this epoch count. Another epoch's offset may belong to a tail that has been cut
-    // since.
-    let current = seen.sightings_of(master).filter(|s| s.heartbeat.epoch == epoch);
+    let current = seen.sightings_in_term(master, epoch);
     let (confirmed, age) = current.filter_map(|s| Some((s.heartbeat.confirmed?, s.age))).max()?;
     if seen.sightings_of(id).any(|s| s.heartbeat.max_offset >= confirmed) {
         return None;

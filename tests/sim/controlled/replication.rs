@@ -43,7 +43,7 @@ impl Groups {
             self.close_broken_links(now, index);
         }
         for index in 0..self.replicas.len() {
-            if self.dice.chance(50) {
+            if self.dice.chance(50) && !self.is_idle {
                 self.replicas[index].state().accept(now, self.dice.next());
             }
             self.dial(now, index);
@@ -232,6 +232,11 @@ impl State {
             (link.position, link.target) = (slave.store.log.len(), end);
         }
         if link.position >= end {
+            // Transfers without messages name the epoch of the handshake.
+            let last = store.last_epoch();
+            if last.number == link.epoch && last.start == slave.store.log.len() && !store.epochs.is_empty() {
+                slave.store.record(last);
+            }
             self.process.caught_up.insert(id, now);
         }
         let delay = if dice.chance(5) { dice.ms(100, 600) } else { Duration::ZERO };

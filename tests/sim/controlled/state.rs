@@ -175,9 +175,8 @@ impl State {
         self.process.upstream = None;
     }
 
-    /// Returns a master's confirmed offset, unless its heartbeats name an earlier epoch.
-    pub(crate) fn confirmed_in_own_epoch(&self) -> Option<usize> {
-        (self.store.last_epoch().number == self.master_epoch()).then_some(self.store.confirmed)
+    pub(crate) fn confirmed(&self) -> usize {
+        self.store.confirmed
     }
 
     pub(super) fn hang(&mut self) {

@@ -26,6 +26,11 @@ impl Store {
         self.epochs.last().copied().unwrap_or(Epoch { number: -1, start: 0 })
     }
 
+    /// The epoch in the replica's heartbeats.
+    pub(crate) fn shown_epoch(&self) -> i32 {
+        self.last_epoch().number
+    }
+
     /// The length of the log, if it has reached this epoch.
     pub(crate) fn length_in(&self, epoch: i32) -> Option<usize> {
         (self.last_epoch().number >= epoch).then_some(self.log.len())

@@ -1,6 +1,7 @@
 //! An operator's commands to the controller.
 
 use super::World;
+use crate::controlled::State;
 use crate::invariants::directives::Directives;
 use raft::NodeId;
 use raft_namesrv::test_kit;
@@ -73,7 +74,10 @@ impl World {
         let is_alone =
             recorded.sync_state_set.len() == 1 && recorded.notes.restarted == recorded.sync_state_set;
         let rivals = self.groups.members(group).filter(|_| is_alone);
-        let lengths = rivals.filter_map(|replica| replica.state().store.length_in(recorded.master_epoch - 1));
+        let is_member = |state: &State| state.id.is_some_and(|id| recorded.sync_state_set.contains(&id));
+        let members = self.groups.members(group).map(|replica| replica.state()).filter(|it| is_member(it));
+        let epoch = members.map(|state| state.store.shown_epoch()).fold(recorded.master_epoch - 1, i32::min);
+        let lengths = rivals.filter_map(|replica| replica.state().store.length_in(epoch));
         let won_with = self.record.lock().elections.won_with.get(group).copied();
         lengths.chain(won_with).fold(1, usize::max)
     }

@@ -69,7 +69,7 @@ impl World {
                     && known.notes.fence.is_none()
                     && known.master_address().is_some_and(|at| observed.healthy.is_protected(at))
             });
-            let can_work = is_served && writable::has_enough_replicas(&view, &states);
+            let can_work = is_served && !self.groups.is_idle && writable::has_enough_replicas(&view, &states);
             let verdict = observed.writable.check(group, self.now, can_work, 4 * self.extra_time);
             observed.record_verdict(verdict);
             if observed.elections.is_restored(group) {
@@ -206,9 +206,8 @@ impl World {
     /// group that waits.
     fn time_for_short_slaves(&self, name: &Name, master: usize) -> (Duration, Duration) {
         let waits = self.groups.replicas[master].state().asks_to_wait();
-        let confirmed = self.groups.replicas[master].state().confirmed_in_own_epoch();
-        let whole =
-            self.groups.members(name).filter(|replica| Some(replica.state().store.log.len()) >= confirmed);
+        let confirmed = self.groups.replicas[master].state().confirmed();
+        let whole = self.groups.members(name).filter(|replica| replica.state().store.log.len() >= confirmed);
         if whole.count() > 1 {
             return (Duration::ZERO, Duration::ZERO);
         }

@@ -125,11 +125,11 @@ impl World {
         self.calm(Duration::from_millis(600))?;
         slaves.iter().for_each(|slave| self.groups.replicas[*slave].state().break_link());
         self.calm(Duration::from_millis(400))?;
-        let confirmed = self.groups.replicas[master].state().confirmed_in_own_epoch();
+        let confirmed = self.groups.replicas[master].state().confirmed();
         self.calm(HEARD_WITHIN)?;
         let length = |world: &Self, index: usize| world.groups.replicas[index].state().store.log.len();
         let waits = self.groups.replicas[master].state().asks_to_wait();
-        if slaves.iter().any(|slave| Some(length(self, *slave)) < confirmed) {
+        if slaves.iter().any(|slave| length(self, *slave) < confirmed) {
             self.record.occurred(if waits { SHORT_MEMBER } else { LAGGING_SLAVE });
         }
         let before = self.record.lock().epochs.newest(group);
@@ -147,12 +147,12 @@ impl World {
             }
             self.step()?;
         }
-        if let Some(winner) = self.master_of(group).filter(|winner| Some(length(self, *winner)) < confirmed) {
+        if let Some(winner) = self.master_of(group).filter(|winner| length(self, *winner) < confirmed) {
             let has_asked = waits && self.record.lock().unanswered_questions <= unanswered;
             let is_reported = self.record.lock().elections.was_unclean[group];
             if has_asked || !is_reported {
                 return Err(format!(
-                    "replica {winner} of {group} won with {} of {confirmed:?} confirmed messages (reported: {is_reported})",
+                    "replica {winner} of {group} won with {} of {confirmed} confirmed messages (reported: {is_reported})",
                     length(self, winner)
                 ));
             }

@@ -96,20 +96,26 @@ impl Case {
 
     /// Each `number` has another seed.
     pub(crate) fn run(self, number: u64, verbose: bool) -> Result<(), String> {
-        let is_usable =
-            |seed: &u64| has_controller(*seed) && Task::of(*seed).is_none() && !Questions::are_refused(*seed);
-        let mut worlds =
-            (number * 1_000..).filter(is_usable).map(|seed| (seed, World::new(seed, None, verbose)));
-        let (seed, mut world) =
-            worlds.find(|(_, world)| world.nodes.len() == 3 && world.extra_time.is_zero()).unwrap();
         let size = if self.1 == Maintenance::ThirdExcluded { 3 } else { 2 };
-        world.groups = Groups::one(seed, size, self.0, &world);
+        let (seed, mut world) = World::with_one_group(number, size, self.0, verbose);
         world.bootstrap(seed)?;
         world.disturb_switchover(self).map_err(|error| format!("{error} ({self:?})"))
     }
 }
 
 impl World {
+    /// Returns three nodes with fast disks and one group, and their seed. Each `number` has another.
+    pub(super) fn with_one_group(number: u64, size: usize, profile: Profile, verbose: bool) -> (u64, Self) {
+        let is_usable =
+            |seed: &u64| has_controller(*seed) && Task::of(*seed).is_none() && !Questions::are_refused(*seed);
+        let mut worlds =
+            (number * 1_000..).filter(is_usable).map(|seed| (seed, Self::new(seed, None, verbose)));
+        let (seed, mut world) =
+            worlds.find(|(_, world)| world.nodes.len() == 3 && world.extra_time.is_zero()).unwrap();
+        world.groups = Groups::one(seed, size, profile, &world);
+        (seed, world)
+    }
+
     fn disturb_switchover(&mut self, Case(profile, maintenance, stage, fault): Case) -> Result<(), String> {
         let cast = self.cast(maintenance)?;
         let (group, id) = (cast.group.clone(), self.groups.replicas[cast.winner].state().id);

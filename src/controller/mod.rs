@@ -46,7 +46,7 @@ use decisions::observed::Observed;
 use decisions::readmissions::Readmissions;
 use decisions::sources::Sources;
 use decisions::{candidacy, recovery, replies, rules, watchdog};
-use io::designations::{DESIGNATIONS_MAX, Designation};
+use io::designations::{Answers, DESIGNATIONS_MAX, Designation};
 use parking_lot::Mutex;
 use raft::{Node, NodeId, ReadError, RequestError};
 use reports::alerts::{self, Troubles};
@@ -89,6 +89,7 @@ pub(crate) struct Controller {
     designations: mpsc::Sender<Designation>,
     /// The other end, for [`Controller::run_designations`].
     queued_designations: tokio::sync::Mutex<mpsc::Receiver<Designation>>,
+    answers: Mutex<Answers>,
     outbox: mpsc::Sender<Notice>,
     /// The other end of `outbox`, until its sender takes it.
     notices: Mutex<Option<mpsc::Receiver<Notice>>>,
@@ -160,6 +161,7 @@ impl Controller {
             refusing_masters: Mutex::default(),
             designations,
             queued_designations: queued_designations.into(),
+            answers: Mutex::default(),
             outbox,
             notices: Mutex::new(Some(notices)),
             counters: Counters::default(),

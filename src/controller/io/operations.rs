@@ -64,7 +64,12 @@ impl Controller {
         force: bool,
         caller: &Caller<'_>,
     ) -> Result<Option<GroupChange>, Error> {
-        let target = if force { None } else { self.await_winner(broker, id, caller).await? };
+        let is_behind = |seen: &Observed<'_>, target| must_wait(seen, id, target, Waiter::Election);
+        let target = if force {
+            None
+        } else {
+            self.await_catch_up(broker, NEXT_HEARTBEAT_WITHIN, caller, is_behind).await?
+        };
         let decide = |seen: &Observed<'_>| {
             let result = if force {
                 recovery::force_election(seen, id, self.runtime.unix_ms())
@@ -78,18 +83,6 @@ impl Controller {
             }
         };
         self.transact(broker, true, caller, decide).await?
-    }
-
-    pub(in crate::controller) async fn await_winner(
-        &self,
-        broker: &Name,
-        wanted: Option<i64>,
-        caller: &Caller<'_>,
-    ) -> Result<Option<Target>, Error> {
-        self.await_catch_up(broker, NEXT_HEARTBEAT_WITHIN, caller, |seen, target| {
-            must_wait(seen, wanted, target, Waiter::Election)
-        })
-        .await
     }
 
     /// Gives a slave time to report the offset that the master has now, and returns that.

@@ -56,13 +56,26 @@ pub(crate) enum Manner {
     Forced,
 }
 
+/// The result of a switchover, up to its election.
+pub(super) struct Handover {
+    /// `None` if the winner already was the master.
+    change: Option<GroupChange>,
+    /// Why it was not lossless.
+    pub(super) risk: Option<String>,
+    was_fenced: bool,
+}
+
+pub(super) fn in_progress(broker: &Name, winner: i64) -> String {
+    format!("a switchover of {broker} to replica {winner} is in progress; wait for it to end")
+}
+
 /// A winner outside the set is an unclean choice, and the master would never wait for it.
-pub(super) fn is_fenceable(seen: &Observed<'_>, winner: i64) -> bool {
+fn is_fenceable(seen: &Observed<'_>, winner: i64) -> bool {
     Target::of(seen).is_some() && seen.group.sync_state_set.contains(&winner)
 }
 
 /// Returns the start of the fence, or the election if there is no master to stop, or `None` if `id` is the master.
-pub(super) fn begin(
+fn begin(
     seen: &Observed<'_>,
     id: Option<i64>,
     target: Option<Target>,
@@ -71,9 +84,7 @@ pub(super) fn begin(
 ) -> Result<Option<Update>, String> {
     let broker = seen.broker;
     if let Some(winner) = fence::awaited_winner(seen) {
-        return Err(format!(
-            "a switchover of {broker} to replica {winner} is in progress; wait for it to end"
-        ));
+        return Err(in_progress(broker, winner));
     }
     let elected = match election::hold(seen, Occasion::Designated { wanted: id, target }) {
         Ok(elected) => elected,
@@ -163,6 +174,27 @@ impl Controller {
         id: Option<i64>,
         caller: &Caller<'_>,
     ) -> Result<(Option<GroupChange>, Option<String>), Error> {
+        let Handover { change, risk, was_fenced } = self.hand_over(brokers, broker, id, caller).await?;
+        if let Some(change) = change.as_ref().filter(|_| was_fenced)
+            && !self.await_service(brokers, broker).await
+        {
+            let risk = risk.map(|risk| format!("; {risk}")).unwrap_or_default();
+            let why = format!(
+                "{change}{risk}. It does not accept messages yet; see `raft-namesrv controller status`"
+            );
+            return Err(Error::Refused(why));
+        }
+        Ok((change, risk))
+    }
+
+    /// Like [`Controller::switch_over`], but does not wait until the winner serves.
+    pub(super) async fn hand_over(
+        &self,
+        brokers: &dyn Brokers,
+        broker: &Name,
+        id: Option<i64>,
+        caller: &Caller<'_>,
+    ) -> Result<Handover, Error> {
         let mut inquiry = self.prepare(brokers, broker, id, caller).await?;
         let id = id.or(inquiry.winner);
         let caller = &caller.with_time(CATCH_UP_WAIT + ALLOWANCE);
@@ -172,26 +204,23 @@ impl Controller {
             (begun.clone(), begun.ok().flatten())
         };
         let begun = self.transact(broker, true, caller, decide).await?.map_err(Error::Refused)?;
-        let Some(Update { group, change }) = begun else { return Ok((None, None)) };
-        let Some(fence) = group.notes.fence else { return Ok((Some(change), inquiry.risk(None))) };
+        let Some(Update { group, change }) = begun else {
+            return Ok(Handover { change: None, risk: None, was_fenced: false });
+        };
+        let Some(fence) = group.notes.fence else {
+            return Ok(Handover { change: Some(change), risk: inquiry.risk(None), was_fenced: false });
+        };
 
         let change = self.see_fence_through(brokers, broker, &group, inquiry.baseline, caller).await?;
         // Topics can change during the fence. The old master keeps its own for 3 s after it has become a slave.
         inquiry.topics = topics::compare(brokers, &group, fence.winner).await;
         let risk =
             inquiry.risk(Some(if group.master.is_some() { Barrier::Fence } else { Barrier::StepDown }));
-        if !self.await_service(brokers, broker).await {
-            let risk = risk.map(|risk| format!("; {risk}")).unwrap_or_default();
-            let why = format!(
-                "{change}{risk}. It does not accept messages yet; see `raft-namesrv controller status`"
-            );
-            return Err(Error::Refused(why));
-        }
-        Ok((Some(change), risk))
+        Ok(Handover { change: Some(change), risk, was_fenced: true })
     }
 
     /// Waits for the election that ends the fence of `fenced`, and asks the brokers meanwhile if it follows the `baseline`.
-    pub(super) async fn see_fence_through(
+    async fn see_fence_through(
         &self,
         brokers: &dyn Brokers,
         broker: &Name,
@@ -265,7 +294,11 @@ impl Controller {
         .await
     }
 
-    async fn await_end(&self, broker: &Name, started: &ControlledGroup) -> Result<GroupChange, Error> {
+    pub(super) async fn await_end(
+        &self,
+        broker: &Name,
+        started: &ControlledGroup,
+    ) -> Result<GroupChange, Error> {
         let ended = |table: &RouteInfo| {
             let group = table.controlled_group(broker);
             (group.version != started.version && group.notes.fence.is_none()).then(|| ending(table, broker))

@@ -416,7 +416,11 @@ impl Replica {
         }
     }
 
-    /// Makes this a master that `mqadmin electMaster` does not fence.
+    /// Makes this a master that `mqadmin electMaster` replaces at once, since it never tells its settings.
+    pub(crate) async fn refuse_questions(&self) {
+        self.update(|me| me.refuses = true).await;
+    }
+
     pub(crate) async fn use_default_settings(&self) {
         self.update(|me| me.settings = DEFAULTS).await;
     }

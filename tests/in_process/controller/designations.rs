@@ -27,7 +27,7 @@ async fn confirm(master: &Replica) {
 async fn quick_switchover_is_answered_with_its_election() {
     let nodes = cluster(3).await;
     let [master, slave] = group(&nodes).await;
-    master.update(|me| (me.in_sync_slaves, me.topics) = (Some(1), &[("uncopied", 4)])).await;
+    master.update(|me| me.in_sync_slaves = Some(1)).await;
     let fence = async {
         until_fenced(&nodes[0]).await;
         master.update(|me| me.in_sync_slaves = Some(2)).await;
@@ -71,26 +71,84 @@ async fn fence_that_is_never_confirmed_ends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_master_that_is_known_to_wait_for_its_set_is_fenced() {
+async fn only_a_silent_master_that_has_not_asked_to_wait_is_replaced_at_once() {
     type Change = fn(&mut Identity);
     let (defaults, recommended, silent): (Change, Change, Change) =
         (|me| me.settings = DEFAULTS, |me| me.settings = RECOMMENDED, |me| me.ignores = true);
+    let (elected, stepping_down, fenced) = (Some(2), None, Some(1));
     let cases = [
-        (defaults, defaults, false),
-        (silent, silent, false),
-        (defaults, silent, false),
-        (recommended, defaults, false),
-        (recommended, silent, true),
-        (defaults, recommended, true),
+        (silent, silent, elected),
+        (defaults, silent, elected),
+        (defaults, defaults, stepping_down),
+        (recommended, defaults, stepping_down),
+        (recommended, silent, fenced),
+        (defaults, recommended, fenced),
     ];
-    for (number, (earlier, now, is_fenced)) in cases.into_iter().enumerate() {
+    for (number, (earlier, now, expected)) in cases.into_iter().enumerate() {
         let nodes = cluster(1).await;
         let [master, slave] = group(&nodes).await;
         master.update(earlier).await;
         sleep(Duration::from_secs(10)).await;
         master.update(now).await;
         let code = designate(&nodes[0], &slave).await.code;
-        let found = (code, state(&nodes[0]).await.set);
-        assert_eq!(found, if is_fenced { (2012, vec![-2, 1, 2]) } else { (0, vec![2]) }, "case {number}");
+        assert_eq!(code, if expected == elected { 0 } else { 2012 }, "case {number}");
+        if expected != elected {
+            until_fenced(&nodes[0]).await;
+        }
+        assert_eq!(state(&nodes[0]).await.master, expected, "case {number}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn master_with_default_settings_steps_down_and_the_winner_needs_its_whole_log() {
+    let nodes = cluster(3).await;
+    let [mut master, slave] = group(&nodes).await;
+    master.use_default_settings().await;
+    assert!(designate(&nodes[0], &slave).await.remark.unwrap().contains("goes on"));
+    assert_eq!(master.notice(2).await.master, Some(-2));
+    master.update(|me| me.max_offset = 500).await;
+    master.done(&master.identity().register_route(false, 2)).await;
+    sleep(Duration::from_secs(5)).await;
+    assert_eq!(state(&nodes[0]).await.master, None);
+    slave.update(|me| me.max_offset = 500).await;
+    until_master(&nodes[0], Some(2)).await;
+    assert!(!elections(&nodes[0])[1].is_unclean);
+    assert_eq!(designate(&nodes[0], &slave).await.code, 2011, "it is the master");
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_at_any_nodes_wait_for_a_new_topic_and_lead_to_one_switchover() {
+    let nodes = cluster(3).await;
+    let [master, slave] = group(&nodes).await;
+    master.update(|me| me.topics = &[("new", 4)]).await;
+    for node in [0, 0, 1] {
+        assert!(designate(&nodes[node], &slave).await.remark.unwrap().contains("goes on"));
+    }
+    assert_eq!(state(&nodes[0]).await, State::new(Some(1), 1, &[1, 2], 2), "sends still flow");
+    slave.update(|me| me.topics = &[("new", 4)]).await;
+    until_fenced(&nodes[0]).await;
+    for node in &nodes {
+        assert!(designate(node, &slave).await.remark.unwrap().contains("goes on"));
+    }
+    confirm(&master).await;
+    until_master(&nodes[0], Some(2)).await;
+    sleep(Duration::from_secs(30)).await;
+    assert_eq!(elections(&nodes[0]).len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_refusal_is_repeated_for_a_minute() {
+    let nodes = cluster(1).await;
+    let [master, slave] = group(&nodes).await;
+    master.update(|me| me.max_offset = 500).await;
+    assert!(designate(&nodes[0], &slave).await.remark.unwrap().contains("goes on"));
+    sleep(Duration::from_secs(5)).await;
+    slave.update(|me| me.max_offset = 500).await;
+    for pause in [50, 15] {
+        assert!(designate(&nodes[0], &slave).await.remark.unwrap().contains("500 bytes behind"));
+        sleep(Duration::from_secs(pause)).await;
+    }
+    assert_eq!(state(&nodes[0]).await.set_epoch, 2);
+    designate(&nodes[0], &slave).await;
+    until_fenced(&nodes[0]).await;
 }

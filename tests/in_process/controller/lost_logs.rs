@@ -49,7 +49,7 @@ async fn one_odd_heartbeat_of_a_running_replica_is_no_lost_log() {
     let nodes = cluster(1).await;
     for (name, has_reconnected, code) in [("running", false, 0), ("restarted", true, 2012)] {
         let [master, slave] = super::broker::group(&[nodes[0].address()], name, super::TIMEOUT).await;
-        master.use_default_settings().await;
+        master.refuse_questions().await;
         slave.hang().await;
         if has_reconnected {
             slave.kill().await;

@@ -152,7 +152,7 @@ async fn set_change_in_a_group_without_a_master_is_refused() {
 async fn of_two_masters_the_one_with_the_higher_epoch_is_routed() {
     let nodes = cluster(3).await;
     let [old, new] = group(&nodes).await;
-    old.use_default_settings().await;
+    old.refuse_questions().await;
     assert_eq!(ask(nodes[0].address(), &new.identity().designate()).await.code, 0);
     for (replica, epoch) in [(&old, 1), (&new, 2), (&old, 1)] {
         replica.reconnect().await;

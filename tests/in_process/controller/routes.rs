@@ -47,7 +47,7 @@ async fn slave_gets_the_winners_ha_address_before_the_winner_registers() {
 async fn late_registrations_do_not_undo_an_election() {
     let nodes = cluster(3).await;
     let [deposed, winner] = group(&nodes).await;
-    deposed.use_default_settings().await;
+    deposed.refuse_questions().await;
     assert_eq!(ask(nodes[0].address(), &winner.identity().designate()).await.code, 0);
     nodes::same_revision(&nodes).await;
     let late = [deposed.identity().register_route(true, 1), winner.identity().register_route(false, 1)];

@@ -12,7 +12,7 @@ async fn winner_must_reach_the_offset_that_the_master_had_at_the_request() {
     let nodes = cluster(3).await;
     let [master, slave] = group(&nodes).await;
     let designate = slave.identity().designate();
-    master.use_default_settings().await;
+    master.refuse_questions().await;
     master.update(|me| me.max_offset = 500).await;
     let refused = ask(nodes[0].address(), &designate).await;
     assert!(
@@ -34,7 +34,7 @@ async fn winner_must_reach_the_offset_that_the_master_had_at_the_request() {
 async fn unclean_elections_allow_a_winner_that_is_behind() {
     let nodes = cluster(1).await;
     let [master, slave] = group(&nodes).await;
-    master.use_default_settings().await;
+    master.refuse_questions().await;
     master.update(|me| me.max_offset = 500).await;
     assert_eq!(set(&nodes[0], "enableElectUncleanMaster=true").await.code, 0);
     assert_eq!(ask(nodes[0].address(), &slave.identity().designate()).await.code, 0);
@@ -61,7 +61,9 @@ async fn winner_that_stays_a_slave_fails_the_switchover_although_the_clock_jumps
 
 /// Replica 2 takes over, and replica 1 steps down late. Returns when the set has grown again.
 async fn switch_over(node: &Node, replicas: &[Replica]) -> Instant {
-    replicas[0].use_default_settings().await;
+    for replica in replicas {
+        replica.refuse_questions().await;
+    }
     assert_eq!(ask(node.address(), &replicas[1].identity().designate()).await.code, 0);
     replicas[1].take_role().await;
     sleep(Duration::from_secs(4)).await;

@@ -22,7 +22,7 @@ async fn group_moves_with_its_epochs_and_a_stale_source_is_refused() {
     let address = free_address();
     let replicas = broker::group::<2>(&[source.address, address.parse().unwrap()], NAME, LONG_TIMEOUT).await;
     let [slave, master] = &replicas;
-    slave.use_default_settings().await;
+    slave.refuse_questions().await;
     master.done(&master.identity().designate()).await;
     master.sync(&[1, 2]).await;
     for replica in &replicas {

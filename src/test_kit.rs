@@ -107,7 +107,10 @@ pub async fn switch_over(
     broker: &Name,
     id: Option<i64>,
 ) -> Result<Option<String>, String> {
-    let result = running.service.controller.switch_over(&*running.brokers, broker, id, &operator()).await;
+    let (controller, brokers) = (&running.service.controller, &*running.brokers);
+    let result = controller
+        .switch_over(brokers, broker, id, crate::controller::MissingTopics::Refuse, &operator())
+        .await;
     result.map(|(_, risk)| risk).map_err(|error| error.to_string())
 }
 

@@ -29,6 +29,10 @@ pub(crate) struct ElectRequest {
     /// Stop the master first, and answer once the winner serves, within 7 minutes. Ignored with `force`.
     #[serde(default)]
     pub(crate) fence: bool,
+    /// With `fence`, allows a winner that fails to copy the master's topics.
+    // Nodes of 0.3.0 refuse a field that they do not know.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) allow_missing_topics: bool,
     /// Return a preview, and change nothing.
     #[serde(default)]
     pub(crate) dry_run: bool,

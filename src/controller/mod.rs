@@ -26,6 +26,7 @@ pub(crate) use decisions::observed::RegisteredRole;
 pub(crate) use decisions::recovery::ForeignGroup;
 pub(crate) use decisions::replies::SyncStateData;
 pub use io::brokers::Brokers;
+pub(crate) use io::inquiry::MissingTopics;
 pub(crate) use io::maintenance::{Maintained, Order};
 pub(crate) use io::switchover::{Manner, Preview};
 pub(crate) use reports::alerts::Summary;

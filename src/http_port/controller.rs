@@ -6,7 +6,7 @@ use super::replies;
 use crate::api::{
     ControllerView, ElectRequest, GroupResult, ImportRequest, MaintenanceAction, MaintenanceRequest,
 };
-use crate::controller::{Caller, Error, Maintained, Manner, Order, StatusQuery};
+use crate::controller::{Caller, Error, Maintained, Manner, MissingTopics, Order, StatusQuery};
 use crate::node::RunningNode;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
@@ -35,14 +35,15 @@ pub(super) async fn show(
 pub(super) async fn elect(
     State(running): State<RunningNode>,
     Extension(operator): Extension<Operator>,
-    Json(ElectRequest { broker, id, force, fence, dry_run }): Json<ElectRequest>,
+    Json(ElectRequest { broker, id, force, fence, allow_missing_topics, dry_run }): Json<ElectRequest>,
 ) -> Result<Json<GroupResult>, ApiError> {
     let caller = caller(operator, &broker)?;
     let (controller, brokers) = (&running.service.controller, &*running.brokers);
     let failed = |error| failed_for(&running, &broker, id, error);
+    let missing = if allow_missing_topics { MissingTopics::Allow } else { MissingTopics::Refuse };
     let manner = match (force, fence) {
         (true, _) => Manner::Forced,
-        (false, true) => Manner::Fenced,
+        (false, true) => Manner::Fenced(missing),
         (false, false) => Manner::Immediate,
     };
     if dry_run {
@@ -50,11 +51,12 @@ pub(super) async fn elect(
             controller.preview(brokers, &broker, id, manner, &caller).await.map_err(failed)?;
         return Ok(Json(GroupResult { broker, change: None, risk, preview: Some(preview) }));
     }
-    if manner != Manner::Fenced {
+    if !matches!(manner, Manner::Fenced(_)) {
         let change = controller.elect(&broker, id, force, &caller).await.map_err(failed)?;
         return Ok(result(broker, change));
     }
-    let (change, risk) = controller.switch_over(brokers, &broker, id, &caller).await.map_err(failed)?;
+    let (change, risk) =
+        controller.switch_over(brokers, &broker, id, missing, &caller).await.map_err(failed)?;
     Ok(Json(GroupResult { broker, change: change.map(|change| change.to_string()), risk, preview: None }))
 }
 

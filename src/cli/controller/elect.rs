@@ -19,6 +19,9 @@ pub(super) struct Args {
     /// unknown; may lose acknowledged messages
     #[arg(long)]
     force: bool,
+    /// Switch over even if the winner fails to copy some topics; their messages are hidden until you create them again
+    #[arg(long)]
+    allow_missing_topics: bool,
     /// Show the winner, the objections and the risk, and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -26,12 +29,14 @@ pub(super) struct Args {
     target: Target,
 }
 
-pub(super) async fn run(Args { name, id, force, dry_run, target }: Args) -> Result<(), Failure> {
+pub(super) async fn run(
+    Args { name, id, force, allow_missing_topics, dry_run, target }: Args,
+) -> Result<(), Failure> {
     // Do not retry on another node: that could switch over twice.
     let member = http::any_member(&one_cluster::check(&target).await?).await?;
-    let fence = !force;
-    let done =
-        send(&member.http, ElectRequest { broker: name.into(), id, force, fence, dry_run }, &target).await?;
+    let request =
+        ElectRequest { broker: name.into(), id, force, fence: !force, allow_missing_topics, dry_run };
+    let done = send(&member.http, request, &target).await?;
     if target.format() == Format::Json {
         output::json(&done)?;
     } else if let Some(preview) = &done.preview {
@@ -51,8 +56,14 @@ pub(super) async fn run(Args { name, id, force, dry_run, target }: Args) -> Resu
 
 /// Switches over as one step of another command, and reports on stderr.
 pub(super) async fn hand_over(broker: &str, id: i64, target: &Target) -> Result<(), Failure> {
-    let request =
-        ElectRequest { broker: broker.into(), id: Some(id), force: false, fence: true, dry_run: false };
+    let request = ElectRequest {
+        broker: broker.into(),
+        id: Some(id),
+        force: false,
+        fence: true,
+        allow_missing_topics: false,
+        dry_run: false,
+    };
     let done = send(&http::any_member(target).await?.http, request, target).await?;
     done.change.iter().chain(&done.risk).for_each(|line| output::warning(line));
     Ok(())

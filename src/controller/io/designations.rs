@@ -2,6 +2,7 @@
 //! request only queues the work, and waits for a while.
 
 use super::brokers::Brokers;
+use super::inquiry::MissingTopics;
 use super::operations::must_wait;
 use super::switchover::{ALLOWANCE, in_progress};
 use crate::controller::decisions::objection::Waiter;
@@ -190,7 +191,7 @@ impl Controller {
             });
         }
         let fence = || self.node.table().controlled_group(broker).notes.fence;
-        match self.hand_over(brokers, broker, Some(winner), caller).await {
+        match self.hand_over(brokers, broker, Some(winner), MissingTopics::Refuse, caller).await {
             Ok(done) => {
                 if let Some(risk) = done.risk {
                     tracing::warn!(?broker, winner, "`mqadmin electMaster` has switched over, but {risk}");

@@ -6,6 +6,7 @@ use crate::controller::Controller;
 use crate::controller::decisions::objection::SENDS_WAIT;
 use crate::controller::decisions::observed::Observed;
 use crate::controller::decisions::step_down;
+use crate::util::advice::shell_word;
 use futures_util::future::join;
 use std::ops::Range;
 use storage::command::Name;
@@ -29,6 +30,13 @@ pub(super) struct Inquiry {
     pub(super) baseline: Option<i32>,
 }
 
+/// What a switchover does if the winner fails to copy the master's topics.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum MissingTopics {
+    Refuse,
+    Allow,
+}
+
 /// What keeps the old master from acknowledging while the winner catches up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Barrier {
@@ -37,13 +45,26 @@ pub(super) enum Barrier {
 }
 
 impl Inquiry {
-    /// Checks that the winner could serve the static topics, and that a fence could end in an election. Otherwise it would
+    /// Checks that the winner could serve the topics, and that a fence could end in an election. Otherwise it would
     /// only block sends.
-    pub(in crate::controller) fn check(&self, seen: &Observed<'_>) -> Result<(), String> {
+    pub(in crate::controller) fn check(
+        &self,
+        seen: &Observed<'_>,
+        missing: MissingTopics,
+    ) -> Result<(), String> {
         let (broker, group) = (seen.broker, &*seen.group);
         let stops_anyway = group.master.is_some_and(|id| seen.is_directed(Directive::Stop(id)));
         if let Some(why) = topics::mapping_risk(self.topics.as_ref()).filter(|_| !stops_anyway) {
             return Err(format!("{why}. `--force` switches over anyway, without a fence"));
+        }
+        let must_have_topics = !stops_anyway && missing == MissingTopics::Refuse;
+        if let Some(why) = topics::copy_failure(self.topics.as_ref()).filter(|_| must_have_topics) {
+            return Err(format!(
+                "{why}. To switch over without them, and create them again afterward, run `raft-namesrv controller elect \
+                 {}{} --allow-missing-topics`",
+                shell_word(broker),
+                self.winner.map(|id| format!(" --id {id}")).unwrap_or_default()
+            ));
         }
         let version = group.master.and_then(|id| seen.sightings_of(id).find_map(|s| s.heartbeat.version));
         let must_be_asked = version.is_some_and(|version| CONFIRMS_ONLY_IF_ASKED.contains(&version));

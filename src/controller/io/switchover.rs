@@ -1,7 +1,7 @@
 //! An operator's side of a planned switchover: its preview, its start, and the wait for its result. The leader
 //! ends it even if the operator has gone.
 
-use super::inquiry::{Barrier, Inquiry};
+use super::inquiry::{Barrier, Inquiry, MissingTopics};
 use super::operations::{explain, must_wait};
 use super::topics;
 use crate::controller::decisions::candidacy::{Target, may_win, ranked, veto};
@@ -51,7 +51,7 @@ pub(crate) struct Preview {
 /// How an operator elects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Manner {
-    Fenced,
+    Fenced(MissingTopics),
     Immediate,
     Forced,
 }
@@ -80,6 +80,7 @@ fn begin(
     id: Option<i64>,
     target: Option<Target>,
     inquiry: &Inquiry,
+    missing: MissingTopics,
     unix_ms: u64,
 ) -> Result<Option<Update>, String> {
     let broker = seen.broker;
@@ -94,7 +95,7 @@ fn begin(
     let Some(winner) = elected.group.master.filter(|id| is_fenceable(seen, *id)) else {
         return Ok(Some(elected));
     };
-    inquiry.check(seen)?;
+    inquiry.check(seen, missing)?;
     let limit = fence::limit(inquiry.settings.map(|master| master.reaction).unwrap_or_default());
     Ok(Some(match inquiry.barrier(seen) {
         Barrier::Fence => fence::start(&seen.group, winner, unix_ms, limit),
@@ -112,7 +113,7 @@ impl Controller {
         manner: Manner,
         caller: &Caller<'_>,
     ) -> Result<(Preview, Option<String>), Error> {
-        let (is_fenced, force) = (manner == Manner::Fenced, manner == Manner::Forced);
+        let (is_fenced, force) = (matches!(manner, Manner::Fenced(_)), manner == Manner::Forced);
         let inquiry =
             if is_fenced { self.prepare(brokers, broker, id, caller).await? } else { Inquiry::default() };
         let id = id.or(inquiry.winner);
@@ -145,8 +146,12 @@ impl Controller {
                 .map(|s| s.heartbeat.max_offset)
                 .max();
             let is_fenced = is_fenced && winner.is_some_and(|id| is_fenceable(seen, id));
-            let has_fence_to_begin = is_fenced && refusal.is_none();
-            let obstacle = begin(seen, id, target, &inquiry, 0).err().filter(|_| has_fence_to_begin);
+            let obstacle = match manner {
+                Manner::Fenced(missing) if is_fenced && refusal.is_none() => {
+                    begin(seen, id, target, &inquiry, missing, 0).err()
+                }
+                _ => None,
+            };
             let preview = Preview {
                 winner,
                 allowed: refusal.is_none() && obstacle.is_none(),
@@ -172,9 +177,11 @@ impl Controller {
         brokers: &dyn Brokers,
         broker: &Name,
         id: Option<i64>,
+        missing: MissingTopics,
         caller: &Caller<'_>,
     ) -> Result<(Option<GroupChange>, Option<String>), Error> {
-        let Handover { change, risk, was_fenced } = self.hand_over(brokers, broker, id, caller).await?;
+        let Handover { change, risk, was_fenced } =
+            self.hand_over(brokers, broker, id, missing, caller).await?;
         if let Some(change) = change.as_ref().filter(|_| was_fenced)
             && !self.await_service(brokers, broker).await
         {
@@ -193,6 +200,7 @@ impl Controller {
         brokers: &dyn Brokers,
         broker: &Name,
         id: Option<i64>,
+        missing: MissingTopics,
         caller: &Caller<'_>,
     ) -> Result<Handover, Error> {
         let mut inquiry = self.prepare(brokers, broker, id, caller).await?;
@@ -200,7 +208,7 @@ impl Controller {
         let caller = &caller.with_time(CATCH_UP_WAIT + ALLOWANCE);
         let target = self.await_fit_winner(broker, id, caller).await?;
         let decide = |seen: &Observed<'_>| {
-            let begun = begin(seen, id, target, &inquiry, self.runtime.unix_ms());
+            let begun = begin(seen, id, target, &inquiry, missing, self.runtime.unix_ms());
             (begun.clone(), begun.ok().flatten())
         };
         let begun = self.transact(broker, true, caller, decide).await?.map_err(Error::Refused)?;

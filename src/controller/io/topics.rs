@@ -6,12 +6,13 @@
 use super::brokers::{self, Brokers};
 use crate::controller::decisions::step_down;
 use crate::controller::reports::hidden::COPY_MAPPING;
+use crate::controller::reports::uncopied::REPAIR_COPYING;
 use crate::remoting::protocol::body::ListedTopic;
 use crate::util::phrases::{counted, first_of};
 use futures_util::future::join;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use storage::command::Name;
+use storage::command::{Name, PERM_READ};
 use storage::controller::ControlledGroup;
 use tokio::time::{Instant, sleep};
 
@@ -25,6 +26,8 @@ const LISTED_MAX: usize = 10;
 pub(super) struct Difference {
     /// The winner lacks these, or has other queues or permissions for them.
     uncopied: BTreeSet<Name>,
+    /// Those of `uncopied` of which the winner would not serve all messages. After a wait, only those from before it.
+    unreadable: BTreeSet<Name>,
     /// Only the winner has these. They cost no message.
     surplus: BTreeSet<Name>,
     /// The static topics whose mapping the winner lacks. No slave copies that, so waiting would not help.
@@ -44,12 +47,19 @@ pub(super) async fn compare(
     let for_clients = |topic: &ListedTopic| (topic.read_queues, topic.write_queues, topic.permission);
     let is_uncopied = |name: &&Name| winner.get(*name).map(for_clients) != master.get(*name).map(for_clients);
     let uncopied = master.keys().filter(is_uncopied).cloned().collect();
+    let readable_queues = |topic: &ListedTopic| {
+        if topic.permission & i64::from(PERM_READ) == 0 { 0 } else { topic.read_queues }
+    };
+    let is_unreadable = |(name, topic): &(&Name, &ListedTopic)| {
+        winner.get(*name).map(readable_queues) < Some(readable_queues(topic))
+    };
     let is_unmapped = |(name, topic): &(&Name, &ListedTopic)| {
         topic.mapping.is_some_and(|own| own.has_queues)
             && winner.get(*name).and_then(|it| it.mapping) != topic.mapping
     };
     Some(Difference {
         uncopied,
+        unreadable: master.iter().filter(is_unreadable).map(|(name, _)| name.clone()).collect(),
         unmapped: master.iter().filter(is_unmapped).map(|(name, _)| name.clone()).collect(),
         surplus: winner.into_keys().filter(|name| !master.contains_key(name)).collect(),
     })
@@ -69,6 +79,7 @@ pub(super) async fn await_copy(
         last = compare(brokers, group, winner).await.unwrap_or(last);
         awaited.retain(|name| last.uncopied.contains(name) || last.surplus.contains(name));
     }
+    last.unreadable.retain(|name| awaited.contains(name));
     Some(last)
 }
 
@@ -94,6 +105,16 @@ pub(super) fn mapping_risk(difference: Option<&Difference>) -> Option<String> {
     Some(format!(
         "the winner lacks the mapping of {}, whose queues cannot be used without it. {COPY_MAPPING}",
         named(unmapped, "static topic")
+    ))
+}
+
+/// Returns why a switchover would hide messages, given the result of [`await_copy`].
+pub(super) fn copy_failure(difference: Option<&Difference>) -> Option<String> {
+    let unreadable = Some(&difference?.unreadable).filter(|topics| !topics.is_empty())?;
+    Some(format!(
+        "the winner has not copied {} within {} s, so a switchover would hide their messages. {REPAIR_COPYING}",
+        named(unreadable, "topic"),
+        COPY_WAIT.as_secs()
     ))
 }
 

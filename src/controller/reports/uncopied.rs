@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use storage::command::Name;
 
+pub(in crate::controller) const REPAIR_COPYING: &str = "Check that it reaches the master's VIP port (listenPort minus 2). A \
+    5.3.2 or 5.3.3 slave also stops copying if a topic has an attribute such as message.type; upgrade it to 5.5.1";
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct Uncopied {
@@ -29,8 +32,7 @@ impl fmt::Display for Uncopied {
         write!(
             f,
             "replica {id} is in sync, but has lacked {} of its master for two minutes ({}), so a failover to it would hide \
-             their messages. Check that it reaches the master's VIP port (listenPort minus 2). A 5.3.2 or 5.3.3 slave also stops \
-             copying if a topic has an attribute such as message.type; upgrade it to 5.5.1",
+             their messages. {REPAIR_COPYING}",
             counted(count, "topic"),
             first_of(&Vec::from_iter(topics.iter().take(NAMED_MAX)), count)
         )

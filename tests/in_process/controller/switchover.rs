@@ -1,10 +1,11 @@
 //! A switchover to a replica that is behind, and the election that follows a switchover.
 
-use super::broker::{Replica, ask};
+use super::broker::{Replica, ask, state_where};
 use super::{NAME, cluster, group, set, state, until_master};
 use crate::nodes::Node;
 use raft_namesrv::test_kit;
 use std::time::Duration;
+use storage::directives::Directive;
 use tokio::time::{Instant, sleep};
 
 #[tokio::test(start_paused = true)]
@@ -95,4 +96,71 @@ async fn another_member_does_not_wait_for_the_former_master() {
     replicas[1].kill().await;
     until_master(&nodes[0], Some(3)).await;
     assert!(rejoined.elapsed() < Duration::from_secs(3));
+}
+
+type Topics = &'static [(&'static str, u8)];
+
+/// Starts `controller elect`, and gives the master the `later` topics during its wait. Returns its refusal, unless a fence begins.
+async fn refusal(nodes: &[Node], master: &Replica, later: Topics) -> Option<String> {
+    let fenced = async {
+        sleep(Duration::from_secs(5)).await;
+        master.update(|me| me.topics = later).await;
+        state_where(nodes[0].address(), NAME, "the fence is up", |state| state.set.contains(&-2)).await;
+    };
+    let name = NAME.into();
+    tokio::select! {
+        result = test_kit::switch_over(&nodes[1].running, &name, Some(2)) => Some(result.unwrap_err()),
+        () = fenced => None,
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn winner_that_would_hide_the_messages_of_an_earlier_topic_is_refused() {
+    let cases: [(Topics, Topics, Topics, bool); 4] = [
+        (&[("orders", 8)], &[("orders", 8)], &[], true),
+        (&[("orders", 8)], &[("orders", 8)], &[("orders", 4)], true),
+        (&[("orders", 4)], &[("orders", 4)], &[("orders", 8)], false),
+        (&[], &[("orders", 8)], &[("deleted", 4)], false),
+    ];
+    for (number, (of_master, later, of_slave, is_refused)) in cases.into_iter().enumerate() {
+        let nodes = cluster(3).await;
+        let [master, slave] = group(&nodes).await;
+        master.update(|me| me.topics = of_master).await;
+        slave.update(|me| me.topics = of_slave).await;
+        let refusal = refusal(&nodes, &master, later).await;
+        assert_eq!(refusal.is_some(), is_refused, "case {number}: {refusal:?}");
+        if let Some(why) = refusal {
+            for part in ["1 topic (orders)", "VIP port", "elect g --id 2 --allow-missing-topics"] {
+                assert!(why.contains(part), "{why}");
+            }
+            assert_eq!(state(&nodes[0]).await.set_epoch, 2, "no send has failed");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn missing_topics_hold_back_neither_a_stopping_master_nor_a_winner_that_lists_none() {
+    for is_stopping in [true, false] {
+        let nodes = cluster(3).await;
+        let [master, slave, _third] = group(&nodes).await;
+        master.update(|me| me.topics = &[("orders", 8)]).await;
+        if is_stopping {
+            test_kit::maintain(&nodes[0].running, &NAME.into(), Directive::Stop(1), false).await.unwrap();
+        } else {
+            slave.refuse_questions().await;
+        }
+        assert_eq!(refusal(&nodes, &master, &[("orders", 8)]).await, None);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn mqadmin_is_told_of_missing_topics_when_it_asks_again() {
+    let nodes = cluster(1).await;
+    let [master, slave] = group(&nodes).await;
+    master.update(|me| me.topics = &[("orders", 8)]).await;
+    ask(nodes[0].address(), &slave.identity().designate()).await;
+    sleep(Duration::from_secs(20)).await;
+    let refused = ask(nodes[0].address(), &slave.identity().designate()).await;
+    assert!(refused.remark.as_ref().unwrap().contains("1 topic (orders)"), "{refused:?}");
+    assert_eq!(state(&nodes[0]).await.set_epoch, 2);
 }

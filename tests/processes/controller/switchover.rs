@@ -122,9 +122,15 @@ async fn switchover_is_not_called_lossless_unless_the_winner_shows_the_topics() 
     let [master, slave] = broker::group(&[node.address], NAME, LONG_TIMEOUT).await;
     master.update(|me| me.topics = &[("grown", 8), ("new", 4), ("same", 4)]).await;
     slave.update(|me| me.topics = &[("grown", 4), ("same", 4)]).await;
-    for (refuses, expected) in [(false, "2 topics (grown, new)"), (true, "did not list their topics")] {
-        slave.update(|me| me.refuses = refuses).await;
-        let said = until_exits(0, &format!("controller elect {NAME} --dry-run --http {}", node.http()));
+    let dry_run = format!("controller elect {NAME} --dry-run --http {}", node.http());
+    // Each waits for the topics.
+    let runs = [(dry_run.clone(), 1), (format!("{dry_run} --allow-missing-topics"), 0)];
+    let [refused, allowed] =
+        runs.map(|(command, code)| spawn(move || output(&command, code))).map(|run| run.join().unwrap());
+    assert!(refused.contains("--id 2 --allow-missing-topics"), "{refused}");
+    slave.refuse_questions().await;
+    let unlisted = until_exits(0, &dry_run);
+    for (said, expected) in [(allowed, "2 topics (grown, new)"), (unlisted, "did not list their topics")] {
         assert!(said.contains("Lossless:      no") && said.contains(expected), "{said}");
     }
 }

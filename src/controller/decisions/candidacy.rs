@@ -3,7 +3,7 @@
 use super::objection::{Effect, WinnerObjection};
 use super::observed::Observed;
 use super::restarts::{self, RestartRisk};
-use super::shortfall;
+use super::{first_election, shortfall};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use storage::controller::Candidate;
@@ -44,7 +44,8 @@ fn objections(
     // An unregistered replica draws an objection only if another replica is registered. If none is, the group may be
     // registering with other nameservers.
     let is_unregistered = !is_registered(&id) && seen.group.replicas.keys().any(is_registered);
-    let is_other_plain = seen.plain_master().is_some_and(|plain| seen.group.address(id) != Some(plain));
+    let is_other_plain = seen.plain_master().is_some_and(|plain| seen.group.address(id) != Some(plain))
+        || first_election::awaited_master(seen, id).is_some();
     let all = [
         seen.is_excluded(id).then_some(WinnerObjection::Excluded),
         is_other_plain.then_some(WinnerObjection::NotPlainMaster),

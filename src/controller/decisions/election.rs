@@ -1,6 +1,7 @@
 //! What an election, or the loss of a master, does to a group.
 
 use super::candidacy::ranked;
+use super::first_election;
 use super::observed::Observed;
 use super::restarts;
 use super::set;
@@ -59,6 +60,7 @@ fn elect(seen: &Observed<'_>, id: i64, reason: ElectionReason, has_whole_log: bo
         master_epoch: group.master_epoch,
         reason,
         is_unclean: reason != ElectionReason::First && !before.sync_state_set.contains(&id)
+            || first_election::is_unclean(seen, id)
             || restarts::is_unclean(seen, id)
             || !has_whole_log && shortfall::is_unclean(seen, id)
             || may_go_on_without(seen, id),

@@ -15,6 +15,7 @@ pub(super) mod candidacy;
 pub(super) mod departure;
 pub(super) mod election;
 pub(super) mod fence;
+pub(super) mod first_election;
 pub(super) mod hidden_topics;
 pub(super) mod loss_policy;
 pub(super) mod newcomers;

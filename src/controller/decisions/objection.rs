@@ -17,7 +17,7 @@ pub(in crate::controller) enum WinnerObjection {
     Unheard(Duration),
     /// Its log ends this many bytes before the [`Target`](super::candidacy::Target).
     Behind(i64),
-    /// See [`Observed::plain_master`](super::observed::Observed::plain_master).
+    /// See [`Observed::plain_master`](super::observed::Observed::plain_master), and [`super::first_election`].
     NotPlainMaster,
     /// Its log ends before its own confirmed offset.
     LostLog,

@@ -8,9 +8,10 @@ use crate::controller::decisions::observed::{LossPolicy, Observed, Presence, Reg
 use crate::controller::decisions::replacement::{ReplacementObjection, may_replace};
 use crate::controller::decisions::restarts::RestartRisk;
 use crate::controller::decisions::winner::{self, Occasion};
-use crate::controller::decisions::{fence, recovery, step_down};
+use crate::controller::decisions::{fence, first_election, recovery, step_down};
 use crate::util::advice::shell_word;
 use serde::{Deserialize, Serialize};
+use storage::command::Name;
 use storage::controller::{Candidate, GroupPhase, id_list};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,6 +67,14 @@ fn diagnose(seen: &Observed<'_>, unix_ms: u64) -> Option<Diagnosis> {
                     force_or("start another replica in controller mode, and look here again")
                 ),
             ),
+            None if let Some(address) = awaited_plain_master(seen) => (
+                "plain-master",
+                format!(
+                    "start the plain master {address} in controller mode. An empty replica would hide its messages, and \
+                     waits for it until an hour after its stop. If it is gone for good, {}",
+                    force_or("start another replica in controller mode, and look here again")
+                ),
+            ),
             None => ("new", "no broker has asked for the first election yet".to_owned()),
         },
         (GroupPhase::Imported, _) => (
@@ -86,6 +95,11 @@ fn diagnose(seen: &Observed<'_>, unix_ms: u64) -> Option<Diagnosis> {
         (GroupPhase::Active, _) if seen.is_paused() => ("paused", paused_advice(seen, unix_ms)),
         (GroupPhase::Active, _) => obstacle(seen, unix_ms).unwrap_or_else(|| (ELECTING, next_election(seen))),
     })
+}
+
+/// Returns the stopped plain master that all running replicas wait for.
+fn awaited_plain_master<'a>(seen: &Observed<'a>) -> Option<&'a Name> {
+    seen.candidates().iter().map(|c| first_election::awaited_master(seen, c.id)).min()?
 }
 
 /// Returns what keeps every replica from winning until an operator acts.

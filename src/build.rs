@@ -22,7 +22,7 @@ fn is_debug_build() -> bool {
 
 /// A debug build does without, or editing a unit test would compile the library too. A vendored copy has no `.git` of its own.
 fn checked_out() -> Option<String> {
-    if is_debug_build() || !Path::new(".git").exists() {
+    if is_debug_build() || Path::new(".git").metadata().is_err() {
         return None;
     }
     // Not the git log: a commit that leaves the code as it is compiles nothing. Packaging sets the variable.

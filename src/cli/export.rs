@@ -14,7 +14,7 @@ pub(super) fn write(file: &Path, text: &str) -> Result<(), Failure> {
 
 /// A file that exists keeps its permissions, and a link stays a link.
 pub(crate) fn replace(file: &Path, bytes: &[u8]) -> io::Result<()> {
-    let former = file.metadata().ok();
+    let former = crate::util::paths::find(file)?;
     // A pipe or a device has nothing to lose.
     if former.as_ref().is_some_and(|former| !former.is_file()) {
         return fs::write(file, bytes);

@@ -30,7 +30,7 @@ pub(crate) fn run(Args { name, add_to, json }: &Args) -> Result<(), Failure> {
     if name.is_empty() || !name.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(Failure::arguments("a token name must be one word of ASCII characters".to_owned()));
     }
-    if Path::new(add_to).exists() {
+    if crate::util::paths::exists(Path::new(add_to)).unwrap_or(true) {
         Tokens::read(add_to).map_err(Failure::refused)?;
     }
     let token = random_secret();

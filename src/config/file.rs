@@ -5,7 +5,9 @@ use super::{java_keys, table};
 use crate::limits::SETTINGS_FILE_BYTES_MAX;
 use crate::remoting::protocol::properties::{self, Syntax};
 use crate::util::text::{self, Line};
+use crate::util::{advice, paths};
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::Path;
 
 /// Java's syntax, plus what a CJK input method or a paste makes of it.
@@ -26,6 +28,21 @@ pub(super) struct Property {
     pub(super) text: String,
     /// A file and line, an environment variable, or a flag.
     pub(super) source: String,
+}
+
+/// Returns whether to read a file of Java that no setting names. A closed directory only brings a warning, since it may be
+/// a broker's.
+pub(super) fn uses_default_file(path: &Path, warnings: &mut Vec<String>) -> bool {
+    paths::exists(path).unwrap_or_else(|error| {
+        let is_closed = error.kind() == ErrorKind::PermissionDenied;
+        if is_closed {
+            warnings.push(format!(
+                "this file of Java is ignored, if it exists: {}",
+                advice::unreadable(path, &error)
+            ));
+        }
+        !is_closed
+    })
 }
 
 impl PropertiesFile {

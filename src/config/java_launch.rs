@@ -2,15 +2,18 @@
 //! its home directory.
 
 use super::LOG_FILE_KEY;
+use super::file::uses_default_file;
 use super::java_keys::KV_FILE_KEY;
 use super::kv_file::{JavaKvFile, KvConfigFile, KvImport};
 use super::{Config, PropertiesFile, table};
-use crate::node::data_directory::{self, KV_PENDING_FILE, holds_a_node, is_in_use};
-use crate::util::advice::shell_word;
+use crate::node::data_directory::{self, KV_PENDING_FILE, holds_a_node, is_in_use, may_hold_a_node};
+use crate::util::advice::{self, shell_word};
 use crate::util::{paths, text};
 use nix::unistd::{Uid, User};
 use rustix::fs::Access;
+use rustix::io::Errno;
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -91,15 +94,17 @@ impl Homes {
 
     /// Returns a path in Java's home. Without an account, newer JVMs use `HOME`.
     fn in_javas(&self, path: &str) -> impl Iterator<Item = PathBuf> {
-        let others = [&self.account, &self.variable].into_iter().filter(|_| self.given.is_none());
-        [&self.given].into_iter().chain(others).flatten().map(move |home| home.join(path))
+        let variable = self.variable.as_ref().filter(|home| !is_another_users(home));
+        let others = [self.account.as_ref(), variable].into_iter().filter(|_| self.given.is_none());
+        [self.given.as_ref()].into_iter().chain(others).flatten().map(move |home| home.join(path))
     }
 
     /// Returns the data directory of `mqnamesrv`, and why it must not be used. `local` is the default of `serve`.
     fn data_directory(&self, local: &Path, port: u16) -> (PathBuf, Option<String>) {
         let in_homes: Vec<_> = self.in_javas(&format!("namesrv/{DIRECTORY_PREFIX}{port}")).collect();
         let shown = |path: &Path| shell_word(&paths::absolute(path).to_string_lossy());
-        match (in_homes.iter().find(|path| holds_a_node(path)), holds_a_node(local)) {
+        let is_taken = |path: &Path| holds_a_node(path).unwrap_or(false);
+        match (in_homes.iter().find(|path| is_taken(path)), is_taken(local)) {
             (Some(home), true) if home.canonicalize().ok() != local.canonicalize().ok() => {
                 let (local, other) = (shown(local), shown(home));
                 let why = format!(
@@ -111,8 +116,16 @@ impl Homes {
             (Some(home), false) => return (home.clone(), None),
             (None, false) => {}
         }
+        // As after `sudo -u`, which keeps the working directory.
+        let is_local_closed =
+            local.is_relative() && std::env::current_dir().is_ok_and(|it| is_another_users(&it));
+        for path in in_homes.iter().map(PathBuf::as_path).chain((!is_local_closed).then_some(local)) {
+            if let Err(error) = holds_a_node(path) {
+                return (path.to_owned(), Some(may_hold_a_node(path, &error)));
+            }
+        }
         let Some(new) = in_homes.iter().find(|path| can_write(path)) else { return (local.to_owned(), None) };
-        let why = self.stopped_node().filter(|_| !new.exists()).map(|stopped| {
+        let why = self.stopped_node().filter(|_| new.metadata().is_err()).map(|stopped| {
             let (stopped, new) = (shown(&stopped), shown(new));
             format!(
                 "port {port} has no data directory yet, but {stopped} holds a stopped node. If only the port has changed, \
@@ -133,14 +146,29 @@ impl Homes {
                 .is_some_and(|port| port.parse::<u16>().is_ok())
         };
         let paths = entries.filter(is_default).map(|entry| entry.path());
-        paths.filter(|path| holds_a_node(path) && data_directory::has_cluster(path) && !is_in_use(path)).min()
+        paths
+            .filter(|path| {
+                holds_a_node(path).unwrap_or(true) && data_directory::has_cluster(path) && !is_in_use(path)
+            })
+            .min()
     }
 }
 
 /// Returns whether a file can be written, or be created with its directories.
 fn can_write(path: &Path) -> bool {
-    let existing = path.ancestors().find(|part| part.exists()).unwrap_or(Path::new("."));
-    (existing == path || existing.is_dir()) && rustix::fs::access(existing, Access::WRITE_OK).is_ok()
+    let existing = path.ancestors().find(|part| part.metadata().is_ok()).unwrap_or(Path::new("."));
+    let access = match existing.metadata() {
+        _ if existing == path => Access::WRITE_OK,
+        Ok(found) if found.is_dir() => Access::WRITE_OK | Access::EXEC_OK,
+        _ => return false,
+    };
+    rustix::fs::access(existing, access).is_ok()
+}
+
+/// Returns whether a directory is closed to this process, and does not belong to its user.
+fn is_another_users(directory: &Path) -> bool {
+    rustix::fs::access(directory, Access::EXEC_OK) == Err(Errno::ACCESS)
+        && !directory.metadata().is_ok_and(|found| found.uid() == Uid::effective().as_raw())
 }
 
 /// Returns the key and value of a JVM option if it is one of our settings.
@@ -169,12 +197,19 @@ impl Config {
             // Java does not expand it, so it may be a path that Java could use and we refuse.
             Some((_, path)) => paths::expand(KV_FILE_KEY, path.as_ref()).ok().map(|(path, _)| path),
             None if is_drop_in || !self.adopt_from.is_empty() => {
-                Homes::find().in_javas(KV_FILE).find(|path| path.is_file())
+                let homes = Homes::find();
+                let mut paths: Vec<_> = homes.in_javas(KV_FILE).collect();
+                paths.dedup();
+                paths.into_iter().find(|path| uses_default_file(path, &mut self.warnings))
             }
             None => None,
         };
-        let has_content = |path: &PathBuf| path.metadata().is_ok_and(|file| file.is_file() && file.len() > 0);
-        let (Some(path), data) = (found.filter(has_content), &self.node.data) else { return Ok(()) };
+        let (Some(path), data) = (found, &self.node.data) else { return Ok(()) };
+        let unreachable = match paths::find(&path) {
+            Ok(Some(file)) if file.is_file() && file.len() > 0 => None,
+            Ok(_) => return Ok(()),
+            Err(error) => Some(advice::unreadable(&path, &error)),
+        };
         let is_first_start = !data_directory::has_cluster(data);
         let read = || {
             let file = KvConfigFile::read_for_import(&path).map_err(|why| {
@@ -182,7 +217,13 @@ impl Config {
             })?;
             Ok::<_, String>(KvImport { entries: file.config_table, is_first_start })
         };
-        let import = (is_first_start || data.join(KV_PENDING_FILE).exists()).then(read).transpose()?;
+        // A data directory that cannot be entered is reported when it is opened.
+        let import =
+            (is_first_start || data.join(KV_PENDING_FILE).metadata().is_ok()).then(read).transpose()?;
+        self.warnings.extend(
+            unreachable
+                .map(|why| format!("Java's KV file is not compared with the cluster's entries: {why}")),
+        );
         self.node.java_kv_file = Some(Arc::new(JavaKvFile { path, import }));
         Ok(())
     }

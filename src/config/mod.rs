@@ -156,7 +156,7 @@ pub(crate) struct Config {
     /// An error for each unknown key that resembles one of ours.
     near_misses: Vec<String>,
     /// Why the default data directory may not be the one that is meant.
-    unclear_directory: Option<String>,
+    pub(crate) unclear_directory: Option<String>,
     /// Warnings to log at startup.
     pub warnings: Vec<String>,
 }

@@ -4,6 +4,7 @@ use super::{Config, environment};
 use crate::security::credentials::{ClientAuth, JavaTls, TlsFiles, TlsMode};
 use crate::util::paths;
 use std::ffi::OsStr;
+use std::io::ErrorKind;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
@@ -23,6 +24,19 @@ pub(crate) fn check_unknown(key: &str) -> Result<(), String> {
         ));
     }
     Ok(())
+}
+
+/// Returns whether a secret names a file, or leads into a directory that cannot be entered. Other errors come from texts
+/// that are no paths, such as long ones.
+fn may_be_file(secret: &Path) -> bool {
+    paths::find(secret).map_or_else(
+        // A closed working directory denies any relative path.
+        |error| {
+            error.kind() == ErrorKind::PermissionDenied
+                && (secret.is_absolute() || paths::find(Path::new(".")).is_ok())
+        },
+        |found| found.is_some_and(|found| found.is_file()),
+    )
 }
 
 impl Config {
@@ -59,7 +73,9 @@ impl Config {
         }
         // The message omits the value, in case it is the secret after all.
         let secret = Path::new(OsStr::from_bytes(options.peer_secret.expose()));
-        if secret.is_file() || paths::expand("peerSecret", secret).is_ok_and(|(path, _)| path.is_file()) {
+        if may_be_file(secret)
+            || paths::expand("peerSecret", secret).is_ok_and(|(path, _)| may_be_file(&path))
+        {
             return Err(
                 "peerSecret is the path of a file, which anyone can guess; to use the file's content, set \
                         peerSecretFile instead. See `raft-namesrv docs security`"

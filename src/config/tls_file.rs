@@ -1,7 +1,7 @@
 //! Java's `tls.config.file`. Its keys override all other sources, as in Java, but never to demand less: the default file is
 //! read even if nothing names it.
 
-use super::file::{PropertiesFile, Property};
+use super::file::{PropertiesFile, Property, uses_default_file};
 use super::value::parse_path;
 use super::{Config, settings};
 use crate::util::text;
@@ -26,10 +26,9 @@ impl PropertiesFile {
     pub(crate) fn take_tls_file(&mut self) -> Result<(), String> {
         let named = self.properties.get("tls.config.file").map(|property| text::trim(&property.text));
         let named = named.filter(|path| !path.is_empty()).map(PathBuf::from);
-        let Some(path) = named.or_else(|| Some(PathBuf::from(JAVA_TLS_FILE)).filter(|path| path.exists()))
-        else {
-            return Ok(());
-        };
+        let default =
+            || Some(PathBuf::from(JAVA_TLS_FILE)).filter(|path| uses_default_file(path, &mut self.warnings));
+        let Some(path) = named.or_else(default) else { return Ok(()) };
         // The setting itself brings the warning, if there is one.
         let Self { properties, warnings } = Self::read(&parse_path("tls.config.file", &path)?.0)?;
         self.warnings.extend(warnings);

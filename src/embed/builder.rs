@@ -150,7 +150,7 @@ impl NodeBuilder {
         let member = listed.unwrap_or_else(|| Member { id, address: config.peer_listen.to_string() });
         let restored = on_thread(move || {
             // The advice for a directory that is not empty would lead a restarted program back to the old backup.
-            if config.node.data.join(MARKER_FILE).exists() {
+            if config.node.data.join(MARKER_FILE).metadata().is_ok() {
                 return Err(Error::Invalid(format!(
                     "data directory {} is not empty: it holds a node, so nothing was restored; to start that node, \
                      remove the call to `restore`",

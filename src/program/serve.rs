@@ -114,9 +114,7 @@ async fn serve(args: Args) -> Result<(), Failure> {
     let (mut config, variables) = args.config()?;
     // `dev` and `chaos` know where their nodes' files are.
     if !crate::tools::child::is_child() {
-        let (data, warning) = image::data_directory(&config.node.data, is_default_command);
-        config.node.data = data;
-        config.warnings.extend(warning);
+        image::place_data(&mut config, is_default_command);
     }
     let given = Given { config, variables, is_drop_in };
     match (print, check) {

@@ -1,10 +1,29 @@
 //! Paths as the user gives them.
 
+use std::fs::Metadata;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 /// Java's `-Duser.home`, if the process runs as `mqnamesrv` with that option.
 pub(crate) static GIVEN_HOME: OnceLock<PathBuf> = OnceLock::new();
+
+/// Returns whether an error shows that nothing is at a path. After any other error, a file may be there.
+pub(crate) fn is_absence(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
+}
+
+/// Returns what is at a path, following links.
+pub(crate) fn find(path: &Path) -> io::Result<Option<Metadata>> {
+    match path.metadata() {
+        Err(error) if is_absence(&error) => Ok(None),
+        found => found.map(Some),
+    }
+}
+
+pub(crate) fn exists(path: &Path) -> io::Result<bool> {
+    Ok(find(path)?.is_some())
+}
 
 /// Replaces a leading `~` or `${user.home}` with the home directory. `what` names the setting or the option.
 ///
@@ -47,6 +66,6 @@ pub(crate) fn expand(what: &str, path: &Path) -> Result<(PathBuf, Option<String>
 /// Returns the absolute form of a path, since a relative one in a message hides a wrong working directory. The path
 /// stays as it is if only that form works, as after `sudo -u` in a private directory.
 pub(crate) fn absolute(path: &Path) -> PathBuf {
-    let is_reachable = std::env::current_dir().is_ok_and(|directory| directory.exists());
+    let is_reachable = std::env::current_dir().is_ok_and(|directory| directory.metadata().is_ok());
     std::path::absolute(path).ok().filter(|_| is_reachable).unwrap_or_else(|| path.to_owned())
 }

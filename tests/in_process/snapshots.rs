@@ -65,7 +65,7 @@ fn kept(node: &Stopped) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(node.data().join("snapshots")).unwrap();
     let mut kept: Vec<PathBuf> = entries
         .map(|entry| entry.unwrap().path())
-        .filter(|path| path.is_dir() && path.extension().is_none())
+        .filter(|path| path.metadata().is_ok_and(|found| found.is_dir()) && path.extension().is_none())
         .collect();
     kept.sort();
     kept

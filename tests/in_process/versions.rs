@@ -54,7 +54,7 @@ fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
-        if path.is_dir() {
+        if path.metadata().is_ok_and(|found| found.is_dir()) {
             found.extend(files(&path));
         } else {
             let bytes = std::fs::read(&path).unwrap();

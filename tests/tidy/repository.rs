@@ -118,7 +118,7 @@ fn pages() -> Vec<Source> {
 fn markdown_links_resolve() {
     let mut offenders = Vec::new();
     for page in pages() {
-        let broken = links(&page).into_iter().filter(|(_, file)| !file.exists());
+        let broken = links(&page).into_iter().filter(|(_, file)| file.metadata().is_err());
         offenders.extend(broken.map(|(number, file)| format!("{}:{number}: {}", page.path, file.display())));
     }
     assert_none("broken links", &offenders);

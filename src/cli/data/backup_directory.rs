@@ -80,7 +80,7 @@ impl BackupDirectory {
 fn create(path: &Path) -> io::Result<()> {
     match DirBuilder::new().mode(0o700).create(path) {
         Ok(()) => path.parent().map_or(Ok(()), |parent| SystemFiles.sync_dir(parent)),
-        Err(_) if path.is_dir() => Ok(()),
+        Err(_) if path.metadata().is_ok_and(|found| found.is_dir()) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
             Err(io::ErrorKind::NotADirectory.into())
         }

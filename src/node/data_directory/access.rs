@@ -52,13 +52,14 @@ pub(crate) fn give_to_owner_of(model: &Path, path: &Path) -> io::Result<()> {
 /// Classifies a file system error. A permission or path problem needs the operator to act; anything else is a
 /// disk failure.
 pub(super) fn explain(path: &Path, source: &io::Error, error: String) -> RunError {
-    let file = path.ancestors().find(|part| part.exists()).filter(|part| !part.is_dir());
+    let visible = path.ancestors().find_map(|part| Some((part, part.metadata().ok()?)));
+    let file = visible.filter(|(_, found)| !found.is_dir()).map(|(part, _)| part);
     let advice = match source.kind() {
         _ if let Some(link) = advice::broken_link(path) => link,
         _ if let Some(file) = file => format!("{} is a file: give --data a directory", file.display()),
         ErrorKind::PermissionDenied => {
             let user = rustix::process::geteuid().as_raw();
-            match path.exists() {
+            match path.metadata().is_ok() {
                 true => format!(
                     "it and the node's files in it must belong to the user of this process (uid {user}): change the owner \
                      (chown -R, unless other programs have files there), or use a different --data"

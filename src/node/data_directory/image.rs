@@ -3,6 +3,9 @@
 //!
 //! The entry point cannot decide this: a pod's `command` bypasses it, and it does not know the settings.
 
+use crate::config::Config;
+use crate::util::paths;
+use std::cell::OnceCell;
 use std::fs;
 use std::path::{Path, PathBuf};
 use storage::marker::MARKER_FILE;
@@ -19,21 +22,29 @@ pub(crate) fn is_present() -> bool {
     Path::new(VOLUME_LINK).is_symlink()
 }
 
-/// Returns the directory to use for the configured one, and a warning if existing data overrules the usual choice.
-/// Outside the image, that is the configured one.
-pub(crate) fn data_directory(configured: &Path, is_default_command: bool) -> (PathBuf, Option<String>) {
-    let (Ok(volume), Ok(working)) = (fs::read_link(VOLUME_LINK), std::env::current_dir()) else {
-        return (configured.to_owned(), None);
+/// Chooses the directory to use for the configured one, and warns if existing data overrules the usual choice. Outside the
+/// image, the configured one stays.
+pub(crate) fn place_data(config: &mut Config, is_default_command: bool) {
+    let (Ok(volume), Ok(working)) = (fs::read_link(VOLUME_LINK), std::env::current_dir()) else { return };
+    let unreachable = OnceCell::new();
+    let has_node = |path: &Path| {
+        paths::exists(&path.join(MARKER_FILE)).unwrap_or_else(|error| {
+            // The volume is closed to every user but the image's, and another one keeps its data elsewhere.
+            if path != volume {
+                unreachable.get_or_init(|| (path.to_owned(), error));
+            }
+            false
+        })
     };
     let mounts = mount_points(&String::from_utf8_lossy(&fs::read("/proc/self/mounts").unwrap_or_default()));
     let resolved = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let container = Container {
         working: &working,
         volume: &volume,
-        has_node: &|path| path.join(MARKER_FILE).exists(),
+        has_node: &has_node,
         is_mounted: &|path| mounts.iter().any(|mount| resolved(path).starts_with(mount)),
     };
-    let (usual, chosen) = container.choose(configured, is_default_command);
+    let (usual, chosen) = container.choose(&config.node.data, is_default_command);
     let warning = (resolved(&usual) != resolved(&chosen)).then(|| {
         let (usual, chosen) = (usual.display(), chosen.display());
         format!(
@@ -41,7 +52,13 @@ pub(crate) fn data_directory(configured: &Path, is_default_command: bool) -> (Pa
              the node and move its files; to keep it, set RAFT_NAMESRV_DATA or dataDirectory to {chosen}"
         )
     });
-    (chosen, warning)
+    config.warnings.extend(warning);
+    if !has_node(&chosen)
+        && let Some((path, error)) = unreachable.get().filter(|(path, _)| resolved(path) != resolved(&chosen))
+    {
+        config.unclear_directory = Some(super::may_hold_a_node(path, error));
+    }
+    config.node.data = chosen;
 }
 
 struct Container<'a> {

@@ -36,7 +36,7 @@ impl LockedDirectory {
     pub(crate) fn existing(path: &Path) -> Result<Self, RunError> {
         let path = &paths::absolute(path);
         // Avoid creating a lock file at a mistyped path.
-        if !path.join(LOCK_FILE).exists() {
+        if path.join(LOCK_FILE).metadata().is_err() {
             marker(path)?;
         }
         Self::lock(path)

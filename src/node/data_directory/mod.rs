@@ -24,6 +24,7 @@ pub(crate) use own_files::{
 pub(crate) use rehearsal::rehearse;
 
 use crate::node::RunError;
+use crate::util::{advice, paths};
 pub use disk_space::SharedLevel;
 use futures_util::future::BoxFuture;
 use lost_files::{LostFile, NeededFiles};
@@ -103,13 +104,32 @@ pub(crate) async fn open(
 /// Returns whether a directory may belong to a cluster. One that cannot be read does, and is refused when it is opened.
 pub(crate) fn has_cluster(data: &Path) -> bool {
     let is_new = |marker: Option<Marker>| marker.is_none_or(|marker| marker.cluster_id.is_none());
-    data.exists() && !Directory::read_marker(data, &SystemFiles).is_ok_and(is_new)
+    paths::exists(data).unwrap_or(true) && !Directory::read_marker(data, &SystemFiles).is_ok_and(is_new)
 }
 
 /// Returns whether a directory has a node's data, even if its marker is lost or a recovery was interrupted.
-pub(crate) fn holds_a_node(data: &Path) -> bool {
-    let has = |name| data.join(name).exists();
-    has(MARKER_FILE) || has(LOCK_FILE) && (has(SNAPSHOTS_DIR) || has(STAGING_DIR))
+pub(crate) fn holds_a_node(data: &Path) -> io::Result<bool> {
+    let has = |name| paths::exists(&data.join(name));
+    Ok(has(MARKER_FILE)? || has(LOCK_FILE)? && (has(SNAPSHOTS_DIR)? || has(STAGING_DIR)?))
+}
+
+/// Says why no new node starts while a directory that may hold the former one cannot be reached.
+pub(crate) fn may_hold_a_node(data: &Path, error: &io::Error) -> String {
+    format!(
+        "{} may hold this node's data: {}. To use another directory, set dataDirectory",
+        paths::absolute(data).display(),
+        advice::unreadable(&data.join(MARKER_FILE), error)
+    )
+}
+
+/// Checks that the notes can be read. Their readers take a missing one for a default, such as an open cluster.
+fn check_notes(data: &Path) -> Result<(), RunError> {
+    own_files::NOTES.iter().map(|name| data.join(name)).try_for_each(|path| match fs::read(&path) {
+        Err(error) if !paths::is_absence(&error) => {
+            Err(access::explain(data, &error, format!("cannot read {}: {error}", path.display())))
+        }
+        _ => Ok(()),
+    })
 }
 
 /// Returns whether a process has the directory open.
@@ -169,19 +189,20 @@ impl OpenedFiles {
     ) -> Result<Option<Self>, RunError> {
         // The directory may be another program's. It then gets no lock file, and its `reserve` is not ours.
         let is_accepted = match Directory::read_marker(path, &SystemFiles) {
-            Err(error @ OpenError::Refused { .. }) if !path.join(LOCK_FILE).exists() => {
+            Err(error @ OpenError::Refused { .. }) if path.join(LOCK_FILE).metadata().is_err() => {
                 return Err(refused(path, error));
             }
             marker => marker.is_ok(),
         };
         // On a full disk, the guard must release the reserve before anything else can be opened. A directory
         // without a reserve is new, and must still be empty when the node creates its files.
-        let has_reserve = is_accepted && path.join(DiskGuard::RESERVE_FILE).exists();
+        let has_reserve = is_accepted && paths::exists(&path.join(DiskGuard::RESERVE_FILE)).unwrap_or(true);
         let early = has_reserve.then(|| guard(path, space)).transpose()?;
         let opened = match Directory::open(path, node_id, Arc::new(SystemFiles), runtime, log) {
             Err(OpenError::Locked { .. }) if wait_for_lock => return Ok(None),
             opened => opened.map_err(|error| refused(path, error))?,
         };
+        check_notes(path)?;
         if opened.created {
             tracing::info!(path = %path.display(), "created a new data directory");
         }

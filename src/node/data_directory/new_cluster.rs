@@ -78,13 +78,14 @@ impl LockedDirectory {
     /// Returns the new cluster's id if a `recover` was interrupted between its renames.
     pub(crate) fn interrupted(&self) -> Option<u128> {
         let cluster_id = Directory::read_marker(&self.staging(), &SystemFiles).ok()??.cluster_id?;
-        self.old_files(cluster_id).join(MARKER_FILE).exists().then_some(cluster_id)
+        // In doubt, do not start over, which would delete the staged files. The renames report the error.
+        paths::exists(&self.old_files(cluster_id).join(MARKER_FILE)).unwrap_or(true).then_some(cluster_id)
     }
 
     /// Performs the remaining renames.
     pub(crate) fn finish(&self, cluster_id: u128) -> Result<(), RunError> {
         let finish = || {
-            let mut renames = self.renames(cluster_id);
+            let mut renames = self.renames(cluster_id)?;
             // Once the marker is in place, no later run would do the rest.
             let marker = renames.pop();
             renames.iter().try_for_each(|(from, to)| rename(from, to))?;
@@ -98,7 +99,7 @@ impl LockedDirectory {
     /// Moves other programs' files back from the old files, which the operator will delete.
     fn return_foreign(&self, part: &str, cluster_id: u128) -> io::Result<()> {
         let (old, new) = (self.old_files(cluster_id).join(part), self.path.join(part));
-        let is_moved = old.is_dir() && !old.is_symlink();
+        let is_moved = paths::find(&old)?.is_some_and(|found| found.is_dir()) && !old.is_symlink();
         let Some(kind) = Kind::Data.of_entry(part).filter(|_| is_moved) else { return Ok(()) };
         for path in kind.list(&old)?.foreign {
             let before = fs::metadata(&old)?;
@@ -114,9 +115,10 @@ impl LockedDirectory {
     fn check_staging(&self) -> Result<(), RunError> {
         let staging = self.staging();
         let marker = Directory::read_marker(&staging, &SystemFiles).ok().flatten();
+        let exists = |path: &Path| paths::exists(path).map_err(|error| failed(&self.path, &error));
         let is_unused =
-            marker.is_none_or(|marker| marker.starts <= 1) && !staging.join(RESERVE_FILE).exists();
-        if !staging.exists() || is_unused && Kind::Data.is_unshared(&staging).unwrap_or(false) {
+            marker.is_none_or(|marker| marker.starts <= 1) && !exists(&staging.join(RESERVE_FILE))?;
+        if !exists(&staging)? || is_unused && Kind::Data.is_unshared(&staging).unwrap_or(false) {
             return Ok(());
         }
         Err(RunError::Refused(format!(
@@ -136,7 +138,7 @@ impl LockedDirectory {
 
     fn stage(&self, cluster: NewCluster) -> io::Result<u128> {
         let staging = self.staging();
-        if staging.exists() {
+        if paths::exists(&staging)? {
             fs::remove_dir_all(&staging)?;
         }
         // The tables have the users' secrets, and a program that embeds a node keeps its own umask.
@@ -145,7 +147,7 @@ impl LockedDirectory {
         access::keep_private(&staging);
         let mut created = vec![staging, self.path.join(LOCK_FILE)];
         let mut model = self.path.join(MARKER_FILE);
-        if model.exists() {
+        if paths::exists(&model)? {
             SystemFiles.create_dir(&self.old_files(cluster_id))?;
             created.push(self.old_files(cluster_id));
         } else {
@@ -157,13 +159,19 @@ impl LockedDirectory {
 
     /// Returns the remaining renames as `(from, to)`, in order. A file that is no longer staged is already in
     /// place.
-    fn renames(&self, cluster_id: u128) -> Vec<(PathBuf, PathBuf)> {
-        let staging = self.staging();
-        let old = self.old_files(cluster_id);
-        let staged = CLUSTER_FILES.into_iter().filter(|part| staging.join(part).exists());
-        let outgoing = staged.clone().map(|part| (self.path.join(part), old.join(part)));
-        let incoming = staged.rev().map(|part| (staging.join(part), self.path.join(part)));
-        outgoing.filter(|(from, _)| from.exists()).chain(incoming).collect()
+    fn renames(&self, cluster_id: u128) -> io::Result<Vec<(PathBuf, PathBuf)>> {
+        let (mut outgoing, mut incoming) = (Vec::new(), Vec::new());
+        for part in CLUSTER_FILES {
+            let (staged, current) = (self.staging().join(part), self.path.join(part));
+            if paths::exists(&staged)? {
+                if paths::exists(&current)? {
+                    outgoing.push((current.clone(), self.old_files(cluster_id).join(part)));
+                }
+                incoming.push((staged, current));
+            }
+        }
+        outgoing.extend(incoming.into_iter().rev());
+        Ok(outgoing)
     }
 }
 
@@ -224,7 +232,7 @@ mod tests {
             let directory = LockedDirectory::empty(dir.path()).unwrap();
             let old = directory.begin_cluster(cluster(10)).unwrap();
             let mut new = directory.stage(cluster(20)).unwrap();
-            for (from, to) in &directory.renames(new)[..done] {
+            for (from, to) in &directory.renames(new).unwrap()[..done] {
                 rename(from, to).unwrap();
             }
             match done {

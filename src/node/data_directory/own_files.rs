@@ -26,7 +26,7 @@ pub(crate) const INHERITED_ACL_FILE: &str = "inherited-acl";
 /// Says that `replaceLostData` has given the node its id, and whether it takes the place of a `voter` or a `learner`.
 pub(crate) const REPLACEMENT_FILE: &str = "replacement";
 /// A node's files beside those of the storage.
-const NOTES: [&str; 6] = [
+pub(super) const NOTES: [&str; 6] = [
     REPLACEMENT_FILE,
     ADOPTED_FILE,
     KV_PENDING_FILE,
@@ -97,7 +97,7 @@ impl Kind {
     pub(super) fn is_unshared(self, directory: &Path) -> io::Result<bool> {
         let Entries { own, foreign } = self.list(directory)?;
         for (path, kind) in own {
-            if path.is_dir() && !path.is_symlink() && !kind.is_unshared(&path)? {
+            if path.symlink_metadata()?.is_dir() && !kind.is_unshared(&path)? {
                 return Ok(false);
             }
         }

@@ -1,8 +1,9 @@
 //! Tells whether a node could open its data directory. Takes no lock and changes nothing, so a node may be running there.
 
 use super::own_files::Kind;
-use super::{access, refused};
+use super::{access, check_notes, refused};
 use crate::node::RunError;
+use crate::util::paths;
 use rustix::fs::Access;
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -15,7 +16,9 @@ use storage::marker::Marker;
 /// the directory is new.
 pub(crate) fn rehearse(data: &Path, node_id: u64, known: ClusterVersion) -> Result<Option<Marker>, RunError> {
     Directory::check_version(data, &SystemFiles, known).map_err(|error| refused(data, error))?;
-    if !data.is_dir() {
+    let unreachable =
+        |error| access::explain(data, &error, format!("cannot open {}: {error}", data.display()));
+    if !paths::find(data).map_err(unreachable)?.is_some_and(|found| found.is_dir()) {
         // That includes a broken link, which the access then follows.
         let mut parts = data.ancestors().map(|part| part.components().as_path());
         let existing = parts.find(|part| part.symlink_metadata().is_ok()).unwrap_or(Path::new("."));
@@ -25,7 +28,9 @@ pub(crate) fn rehearse(data: &Path, node_id: u64, known: ClusterVersion) -> Resu
         return writable.map(|()| None).map_err(unusable);
     }
     let marker = Directory::own_marker(data, node_id, &SystemFiles).map_err(|error| refused(data, error))?;
-    if marker.as_ref().is_some_and(|marker| data.join(marker.refused_file()).exists()) {
+    if let Some(marker) = &marker
+        && paths::exists(&data.join(marker.refused_file())).map_err(unreachable)?
+    {
         return Err(RunError::Refused(
             "this node would be a second cluster, because the former one still had a majority at its first start; see \
              `raft-namesrv docs backup`"
@@ -38,15 +43,17 @@ pub(crate) fn rehearse(data: &Path, node_id: u64, known: ClusterVersion) -> Resu
     {
         check_access(data, &data.join(name), kind)?;
     }
-    Ok(marker)
+    check_notes(data).map(|()| marker)
 }
 
 /// With a `kind`, also checks the node's files in the directory `path`.
 fn check_access(data: &Path, path: &Path, kind: Option<Kind>) -> Result<(), RunError> {
-    let entering = if path.is_dir() { Access::EXEC_OK } else { Access::empty() };
+    // The access reports a path that cannot be reached.
+    let is_directory = path.metadata().is_ok_and(|found| found.is_dir());
+    let entering = if is_directory { Access::EXEC_OK } else { Access::empty() };
     let entries = rustix::fs::access(path, Access::READ_OK | Access::WRITE_OK | entering)
         .map_err(io::Error::from)
-        .and_then(|()| kind.filter(|_| path.is_dir()).map(|kind| kind.list(path)).transpose());
+        .and_then(|()| kind.filter(|_| is_directory).map(|kind| kind.list(path)).transpose());
     match entries {
         Ok(entries) => {
             let own = entries.unwrap_or_default().own;

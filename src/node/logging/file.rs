@@ -66,7 +66,7 @@ pub(crate) fn flush() {
 fn run(file: &RotatingFile, data: &Path, format: LogFormat) {
     // A new data directory must be empty until the node has its marker there. The next line follows that.
     let is_inside = resolved(&file.path).starts_with(resolved(data));
-    while is_inside && !data.join(MARKER_FILE).exists() {
+    while is_inside && data.join(MARKER_FILE).metadata().is_err() {
         CHANGED.wait_for(&mut QUEUE.lock(), EXIT_TIMEOUT);
     }
     let mut has_warned = false;

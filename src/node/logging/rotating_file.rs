@@ -61,7 +61,8 @@ impl RotatingFile {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             opened => return opened,
         }
-        let missing: Vec<_> = self.path.ancestors().skip(1).take_while(|parent| !parent.exists()).collect();
+        let is_missing = |parent: &&Path| matches!(parent.try_exists(), Ok(false));
+        let missing: Vec<_> = self.path.ancestors().skip(1).take_while(is_missing).collect();
         for directory in missing.iter().rev().filter(|directory| !directory.as_os_str().is_empty()) {
             fs::create_dir_all(directory)?;
             self.allow(directory, 0o777);

@@ -40,7 +40,7 @@ impl OldNameservers {
         if addresses.is_empty() {
             return None;
         }
-        if adopted_file.exists() {
+        if adopted_file.metadata().is_ok() {
             tracing::info!("adoptFrom can be removed from the settings: this node has finished its adoption");
             return None;
         }

@@ -13,6 +13,7 @@ use crate::node::RunError;
 use crate::node::data_directory::{REPLACEMENT_FILE, replace_file};
 use crate::security::credentials::Credentials;
 use crate::util::address;
+use crate::util::paths;
 use leader::Finder;
 use raft::{Member, Node, NodeId, Phase, WarnLimit};
 use std::path::{Path, PathBuf};
@@ -31,7 +32,8 @@ const LEARNER: &str = "learner";
 pub(in crate::run) fn keep_id(config: &mut Config) {
     let node = &config.node;
     // Without the file, an id such as 103 is an operator's choice, and the directory is another node's.
-    let has_replaced = !node.pod_name.is_empty() || node.data.join(REPLACEMENT_FILE).exists();
+    let has_replaced =
+        !node.pod_name.is_empty() || paths::exists(&node.data.join(REPLACEMENT_FILE)).unwrap_or(true);
     let marker = marker_in(&node.data).filter(|marker| has_replaced && marker.cluster_id.is_some());
     if let Some(id) = marker.map(|marker| marker.node_id).filter(|id| id % ID_STEP == node.node_id) {
         change_id(config, id);

@@ -53,13 +53,15 @@ fn former_size(data: &Path) -> Option<u16> {
     // A file with any other content is the user's.
     let recorded = text::read(&record, 1024).ok().and_then(|lines| lines.first()?.trimmed().parse().ok());
     let recorded = recorded.filter(|size| (1..BLOCK).contains(size));
-    let Some(directories) = (1..BLOCK).filter(|id| data.join(format!("node-{id}")).exists()).max() else {
+    // A directory that cannot be reached stops its node.
+    let Some(directories) = (1..BLOCK).filter(|id| data.join(format!("node-{id}")).metadata().is_ok()).max()
+    else {
         if recorded.is_some() {
             drop(std::fs::remove_file(record));
         }
         return None;
     };
-    if !record.exists() {
+    if matches!(record.try_exists(), Ok(false)) {
         // Only advice depends on it.
         drop(std::fs::write(record, format!("{directories}\n")));
     }

@@ -282,10 +282,10 @@ mod tests {
     fn opening_on_a_full_disk_releases_the_reserve() {
         let (directory, fake) = disk();
         drop(DiskGuard::open(directory.path(), limits(), fake.clone()).unwrap());
-        assert!(fake.reserve.exists());
+        assert!(fake.reserve.try_exists().unwrap());
         *fake.others_bytes.lock().unwrap() = 1020 * MIB;
         let guard = DiskGuard::open(directory.path(), limits(), fake.clone()).unwrap();
-        assert!(!fake.reserve.exists());
+        assert!(!fake.reserve.try_exists().unwrap());
         assert_eq!(guard.level(), SpaceLevel::Min);
     }
 
@@ -309,6 +309,6 @@ mod tests {
         }
         let directory = TempDir::new().unwrap();
         assert!(DiskGuard::open(directory.path(), limits(), Arc::new(Failing)).is_err());
-        assert!(!directory.path().join(DiskGuard::RESERVE_FILE).exists());
+        assert!(!directory.path().join(DiskGuard::RESERVE_FILE).try_exists().unwrap());
     }
 }

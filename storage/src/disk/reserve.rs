@@ -122,7 +122,7 @@ mod tests {
             assert!(fs::metadata(&path).unwrap().blocks() * 512 >= 1 << 20);
             reserve.release().unwrap();
             assert_eq!(reserve.missing_bytes(), 1 << 20);
-            assert!(!path.exists());
+            assert!(!path.try_exists().unwrap());
         }
         reserve.release().unwrap();
     }
@@ -145,7 +145,7 @@ mod tests {
         let mut reserve = ReserveFile::open(path.clone(), 1 << 50).unwrap();
         let error = reserve.restore().unwrap_err();
         assert!(error.to_string().contains("reserve"), "{error}");
-        assert!(!path.exists());
+        assert!(!path.try_exists().unwrap());
         assert_eq!(reserve.missing_bytes(), 1 << 50);
     }
 }

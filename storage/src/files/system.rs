@@ -27,7 +27,8 @@ struct SystemFile(fs::File);
 
 impl Files for SystemFiles {
     fn create_dir(&self, dir: &Path) -> io::Result<()> {
-        let missing: Vec<&Path> = dir.ancestors().take_while(|dir| !dir.exists()).collect();
+        let missing: Vec<&Path> =
+            dir.ancestors().take_while(|dir| matches!(dir.try_exists(), Ok(false))).collect();
         fs::create_dir_all(dir)?;
         missing.iter().filter_map(|dir| dir.parent()).try_for_each(|parent| self.sync_dir(parent))
     }

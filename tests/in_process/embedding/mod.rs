@@ -137,7 +137,7 @@ async fn invalid_settings_are_reported_before_anything_is_created() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let on_taken = on_free_ports(&data).http_listen(taken.local_addr().unwrap());
     assert!(matches!(on_taken.start().await, Err(Error::Listen(_))));
-    assert!(!data.exists());
+    assert!(!data.try_exists().unwrap());
 }
 
 #[tokio::test]

@@ -34,7 +34,7 @@ async fn voters(node: &Node) -> Vec<u64> {
 fn is_private(path: &Path) -> bool {
     let has_private_contents = || fs::read_dir(path).unwrap().all(|entry| is_private(&entry.unwrap().path()));
     fs::metadata(path).unwrap().permissions().mode() & 0o077 == 0
-        && (path.is_file() || has_private_contents())
+        && (path.metadata().is_ok_and(|found| found.is_file()) || has_private_contents())
 }
 
 #[tokio::test]
@@ -116,7 +116,7 @@ async fn bad_files_and_directories_change_nothing() {
     fs::write(&cut, &whole[..whole.len() - 1]).unwrap();
     for backup in [&cut, &dir.path().join("missing")] {
         assert!(matches!(on_free_ports(&new).restore(backup).await, Err(Error::Invalid(_))));
-        assert!(!new.exists());
+        assert!(!new.try_exists().unwrap());
     }
 
     let restored = on_free_ports(&new).restore(&file).await.unwrap();

@@ -13,3 +13,4 @@ mod serving;
 mod settings;
 mod start_scripts;
 mod starting;
+mod unreachable_files;

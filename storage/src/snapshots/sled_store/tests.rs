@@ -48,7 +48,7 @@ fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
-        if path.is_dir() {
+        if path.metadata().is_ok_and(|found| found.is_dir()) {
             found.extend(files(&path));
         } else {
             found.insert(path.clone(), fs::read(&path).unwrap());
@@ -135,7 +135,7 @@ fn an_unfinished_snapshot_leaves_nothing() {
     drop(store);
     let store = SledSnapshots::open(directory.path()).unwrap();
     assert_eq!(indexes(&store), [1]);
-    assert!(!new.exists() && !old.exists());
+    assert!(!new.try_exists().unwrap() && !old.try_exists().unwrap());
     write(&store, 2, &chunks(2, 1, 10));
     assert_eq!(indexes(&store), [1, 2]);
 }

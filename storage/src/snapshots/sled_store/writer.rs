@@ -106,7 +106,7 @@ impl SnapshotWriter for Writer {
 impl Drop for Writer {
     fn drop(&mut self) {
         self.database = None;
-        if !self.directory.exists() {
+        if matches!(self.directory.try_exists(), Ok(false)) {
             return; // Already committed and renamed.
         }
         if let Err(error) = directories::remove(&self.directory) {

@@ -115,7 +115,9 @@ impl Launch {
     ) -> Result<(), RunError> {
         let Self { mut config, host, credentials, replacement, identity } = self;
         let old_nameservers = OldNameservers::of(&config, identity);
-        config.node.service.adopting = old_nameservers.is_some();
+        if let Some(old_nameservers) = &old_nameservers {
+            config.node.service.adoption = old_nameservers.first_stage();
+        }
         let mut node = config.into_node(&listeners)?;
         if let Some(warning) = fit_open_files(&mut node, open_files)? {
             tracing::warn!("{warning}");

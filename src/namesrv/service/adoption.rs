@@ -4,39 +4,55 @@
 use crate::remoting::protocol::Request;
 use arc_swap::ArcSwapOption;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU8, Ordering};
 
-/// While a node is waiting, it accepts registrations and other writes but serves no routes, because they
-/// would be incomplete.
+/// What a node knows of the old nameservers' brokers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AdoptionStage {
+    /// The node accepts registrations and other writes, but serves no routes, because they would be incomplete.
+    Waiting,
+    /// The wait is over, and an old nameserver still lists a broker that is missing. So the node denies no topic.
+    Incomplete,
+    /// No broker is known to be missing.
+    Complete,
+}
+
+/// A node's [`AdoptionStage`], and its alert.
 #[derive(Debug)]
 pub struct Adoption {
-    waiting: AtomicBool,
+    stage: AtomicU8,
     alert: ArcSwapOption<String>,
 }
 
 impl Adoption {
-    pub(super) fn new(waiting: bool) -> Self {
-        Self { waiting: AtomicBool::new(waiting), alert: ArcSwapOption::empty() }
+    pub(super) fn new(stage: AdoptionStage) -> Self {
+        Self { stage: AtomicU8::new(stage as u8), alert: ArcSwapOption::empty() }
+    }
+
+    fn is(&self, stage: AdoptionStage) -> bool {
+        self.stage.load(Ordering::Acquire) == stage as u8
     }
 
     /// Returns whether this node is still waiting. Lock-free.
     #[must_use]
     pub fn is_waiting(&self) -> bool {
-        self.waiting.load(Ordering::Acquire)
+        self.is(AdoptionStage::Waiting)
     }
 
-    /// Describes what is missing, for operators. Remains set after the wait has timed out.
+    /// Returns whether a topic that the tables lack may be on a broker that has not moved over.
+    pub(super) fn may_lack_topics(&self) -> bool {
+        self.is(AdoptionStage::Incomplete)
+    }
+
+    /// Describes what is missing, for operators.
     #[must_use]
     pub fn alert(&self) -> Option<String> {
         self.alert.load().as_deref().cloned()
     }
 
-    pub(crate) fn set_alert(&self, text: Option<String>) {
-        self.alert.store(text.map(Arc::new));
-    }
-
-    pub(crate) fn end_wait(&self) {
-        self.waiting.store(false, Ordering::Release);
+    pub(crate) fn set(&self, stage: AdoptionStage, alert: Option<String>) {
+        self.stage.store(stage as u8, Ordering::Release);
+        self.alert.store(alert.map(Arc::new));
     }
 
     /// Returns whether a read must be refused. Brokers query their version before registering, and operators

@@ -25,7 +25,7 @@ mod sender;
 mod session;
 mod tally;
 
-pub use adoption::Adoption;
+pub use adoption::{Adoption, AdoptionStage};
 pub(crate) use forwarding::{Forwarding, Lookup, NO_SOURCE, Upstream};
 pub(crate) use readiness::{Conditions, LeftBehind, NotReady};
 pub use readiness::{PortState, ReadinessOptions, Ready};
@@ -83,8 +83,8 @@ pub struct ServiceOptions {
     pub read_mode: ReadMode,
     /// The conditions under which this node serves lookups.
     pub readiness: ReadinessOptions,
-    /// Whether the node starts by waiting for brokers to move over from other nameservers. See [`Adoption`].
-    pub adopting: bool,
+    /// How far the brokers of the nameservers that this node replaces have moved over at its start.
+    pub adoption: AdoptionStage,
     /// Whether the node had no log and no snapshot at its start.
     pub starts_empty: bool,
     /// The node serves only after [`Service::end_preparation`].
@@ -109,7 +109,7 @@ impl ServiceOptions {
             node_id,
             read_mode: ReadMode::Local,
             readiness: ReadinessOptions::default(),
-            adopting: false,
+            adoption: AdoptionStage::Complete,
             starts_empty: false,
             is_preparing: false,
             route_cache_bytes: 64 << 20,
@@ -190,7 +190,7 @@ impl Service {
             liveness: liveness.clone(),
             settings,
             gate: Arc::clone(&gate),
-            adoption: Adoption::new(options.adopting),
+            adoption: Adoption::new(options.adoption),
             routes: RouteCache::new(options.route_cache_bytes),
             budgets: Arc::clone(&budgets),
             views: ViewSelector::default(),

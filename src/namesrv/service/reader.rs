@@ -10,7 +10,7 @@ use super::{Progress, revision_of, with_revision};
 use crate::liveness::Liveness;
 use crate::namesrv::handlers::{self, NodeSettings, ReadContext, replies};
 use crate::namesrv::route_cache::RouteCache;
-use crate::remoting::protocol::{ReadMode, ReadOptions, Reply, Request, STALE, VIEW};
+use crate::remoting::protocol::{ReadMode, ReadOptions, Reply, Request, STALE, VIEW, remarks};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::request::GET_ROUTEINFO_BY_TOPIC;
 use crate::remoting::wire::codes::result::TOPIC_NOT_EXIST;
@@ -133,7 +133,11 @@ impl Reader {
         // Clients discard the route of a topic that is reported as nonexistent, so a stale node must not
         // report a miss.
         let may_lack = handlers::denies(request, &reply, table) && !is_newest && !self.node.is_current();
-        let reply = if may_lack { replies::not_in_this_table() } else { reply };
+        let reply = match reply.code {
+            _ if may_lack => replies::not_in_this_table(),
+            TOPIC_NOT_EXIST if self.adoption.may_lack_topics() => Reply::error(remarks::NOT_ADOPTED),
+            _ => reply,
+        };
         let is_stale = options.wants_revision && !is_newest && !self.node.is_current();
         let reply = if is_stale { reply.with(STALE, "true") } else { reply };
         with_revision(reply, options, table.revision().map(|id| id.index))

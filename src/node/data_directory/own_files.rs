@@ -11,8 +11,8 @@ use storage::log::is_log_file;
 use storage::marker::{MARKER_FILE, REFUSED_PREFIX};
 use storage::snapshots::SledSnapshots;
 
-/// An empty file in the data directory that marks adoption as finished. Without it, every restart with the
-/// flag would wait for nameservers that are long gone.
+/// Says that the wait of an adoption is over, so that a restart does not wait again. It is empty once the adoption is
+/// finished, and until then has the overdue brokers as JSON.
 pub(crate) const ADOPTED_FILE: &str = "adopted";
 /// An empty file that exists from before a cluster is created until it has the entries of Java's KV file.
 pub(crate) const KV_PENDING_FILE: &str = "java-kv-pending";

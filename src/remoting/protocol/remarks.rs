@@ -17,6 +17,9 @@ pub const NOT_READY: &str = "name server not ready";
 pub const NOT_IN_THIS_TABLE: &str = "not found on this name server, which may lack the latest changes \
                                      because it has lost contact with the leader or is lagging. \
                                      Try another node";
+/// For a miss at a node that lacks brokers of the nameservers that it replaces.
+pub const NOT_ADOPTED: &str = "not found on this name server, which lacks brokers that the old name servers have. \
+                               See `raft-namesrv status`";
 /// UPDATE_NAMESRV_CONFIG: the body is not in properties format.
 pub const BAD_PROPERTIES: &str = "string2Properties error";
 /// UPDATE_NAMESRV_CONFIG: the request includes a blacklisted key.

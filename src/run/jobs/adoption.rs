@@ -1,13 +1,14 @@
-//! `--adopt-from`: delays serving until every broker of the old nameservers has registered with this cluster.
+//! `--adopt-from`: delays serving until every broker of the old nameservers has registered with this cluster. Once that
+//! wait is over, the node serves, but denies no topic while an old nameserver still has a broker that is missing here.
 
 use crate::client::{Connection, Identity, within};
 use crate::config::Config;
-use crate::namesrv::service::Ready;
+use crate::namesrv::service::{AdoptionStage, Ready};
 use crate::node::RunningNode;
-use crate::node::data_directory::ADOPTED_FILE;
+use crate::node::data_directory::{ADOPTED_FILE, replace_file};
 use crate::remoting::protocol::body::brokers_of_cluster_info;
 use crate::remoting::wire::codes::{request, result};
-use raft::util::{join_all, on_thread};
+use raft::util::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -19,6 +20,8 @@ use tokio::time::{Instant, sleep};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout for connecting to an old nameserver, and for its response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// After the wait, an answer counts for this long, so that a pause of an old nameserver changes nothing.
+const ANSWER_COUNTS_FOR: Duration = Duration::from_secs(10);
 /// Maximum missing brokers listed in an alert.
 const NAMED_MAX: usize = 5;
 
@@ -27,74 +30,122 @@ pub(in crate::run) struct OldNameservers {
     addresses: Vec<String>,
     identity: Identity,
     wait: Duration,
-    adopted_file: PathBuf,
-    /// The last response from each nameserver. It still counts after that nameserver has stopped.
-    listed: BTreeMap<String, Vec<BrokerKey>>,
+    data: PathBuf,
+    /// The last response from each nameserver, and its time. During the wait, it still counts after that nameserver has
+    /// stopped.
+    listed: BTreeMap<String, (Instant, Vec<BrokerKey>)>,
+    /// After the wait, the brokers that were listed and have not registered yet. The adoption is not finished without them,
+    /// because a Java nameserver that has just restarted lists only some. The [`ADOPTED_FILE`] has a copy.
+    overdue: Option<BTreeSet<BrokerKey>>,
 }
 
 impl OldNameservers {
     /// Returns `None` if this node has nothing to wait for.
     pub(in crate::run) fn of(config: &Config, identity: Identity) -> Option<Self> {
-        let addresses = config.adopt_from.clone();
-        let adopted_file = config.node.data.join(ADOPTED_FILE);
+        let (addresses, data) = (config.adopt_from.clone(), config.node.data.clone());
         if addresses.is_empty() {
             return None;
         }
-        if adopted_file.metadata().is_ok() {
+        // A file that cannot be read stops the node when it opens its directory.
+        let note = std::fs::read(data.join(ADOPTED_FILE)).ok();
+        if note.as_ref().is_some_and(Vec::is_empty) {
             tracing::info!("adoptFrom can be removed from the settings: this node has finished its adoption");
             return None;
         }
-        Some(Self { addresses, identity, wait: config.adopt_wait, adopted_file, listed: BTreeMap::new() })
+        let overdue = note.map(|note| serde_json::from_slice(&note).unwrap_or_default());
+        Some(Self { addresses, identity, wait: config.adopt_wait, data, listed: BTreeMap::new(), overdue })
+    }
+
+    /// Returns the stage in which the node starts.
+    pub(in crate::run) fn first_stage(&self) -> AdoptionStage {
+        if self.overdue.is_some() { AdoptionStage::Incomplete } else { AdoptionStage::Waiting }
     }
 
     /// Returns once this node has every broker that the old nameservers list.
     pub(in crate::run) async fn adopt(mut self, running: &RunningNode) {
-        let adoption = running.service.adoption();
         // No broker can register before the service is ready. The channel lives as long as the service.
         drop(running.service.ready().wait_for(|ready| *ready != Ready::No).await);
-        let deadline = Instant::now() + self.wait;
-        let seconds = self.wait.as_secs();
-        loop {
-            let failures = self.ask_all().await;
-            let Some(missing) = self.missing(&running.node.table(), &failures) else { break };
-            if Instant::now() < deadline {
-                let alert = format!(
-                    "this node answers no lookups until it has the old nameservers' brokers, for at most {seconds} s; {missing}"
-                );
-                if adoption.alert().as_ref() != Some(&alert) {
-                    tracing::info!("{alert}");
-                }
-                adoption.set_alert(Some(alert));
-            } else {
-                let alert = format!(
-                    "this node gave up waiting after {seconds} s, and its routes may lack brokers; {missing}. \
-                     If no running broker is missing, restart this node to end this alert"
-                );
-                adoption.set_alert(Some(alert.clone()));
-                if adoption.is_waiting() {
-                    tracing::error!("{alert}");
-                    self.end_wait(running).await;
-                }
-            }
-            sleep(POLL_INTERVAL).await;
+        if self.overdue.is_some() || !self.await_brokers(running).await {
+            self.follow_overdue(running).await;
         }
-        adoption.set_alert(None);
-        self.end_wait(running).await;
+        self.record(Vec::new()).await;
+        running.service.adoption().set(AdoptionStage::Complete, None);
         tracing::info!("adoption finished: all brokers of the old nameservers have registered");
     }
 
-    async fn end_wait(&self, running: &RunningNode) {
-        let path = self.adopted_file.clone();
-        let writing = on_thread(move || {
-            if let Err(error) = std::fs::File::create(&path).and_then(|file| file.sync_all()) {
-                tracing::warn!(
-                    "cannot write {}: {error}; remove adoptFrom before the next start",
-                    path.display()
+    /// Returns whether all brokers have registered in time.
+    async fn await_brokers(&mut self, running: &RunningNode) -> bool {
+        let (adoption, deadline) = (running.service.adoption(), Instant::now() + self.wait);
+        let seconds = self.wait.as_secs();
+        loop {
+            let failures = self.ask_all().await;
+            let Some(missing) = self.describe_missing(&running.node.table(), &failures) else { return true };
+            if Instant::now() >= deadline {
+                tracing::error!(
+                    "this node gave up waiting after {seconds} s, and its routes may lack brokers; {missing}"
                 );
+                return false;
             }
-        });
-        drop(writing.await);
-        running.service.adoption().end_wait();
+            let alert = format!(
+                "this node answers no lookups until it has the old nameservers' brokers, for at most {seconds} s; {missing}"
+            );
+            if adoption.alert().as_ref() != Some(&alert) {
+                tracing::info!("{alert}");
+            }
+            adoption.set(AdoptionStage::Waiting, Some(alert));
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Returns once the brokers that were missing have registered.
+    async fn follow_overdue(&mut self, running: &RunningNode) {
+        loop {
+            let failures = self.ask_all().await;
+            let table = running.node.table();
+            let mut overdue = self.overdue.clone().unwrap_or_default();
+            overdue.extend(self.all_listed().cloned());
+            overdue.retain(|broker| table.live(broker).is_none());
+            if overdue.is_empty() && !self.listed.is_empty() {
+                return;
+            }
+            self.listed.retain(|_, (at, _)| at.elapsed() < ANSWER_COUNTS_FOR);
+            let (stage, alert) = match self.describe_missing(&table, &failures) {
+                Some(missing) if !self.listed.is_empty() => {
+                    let alert = format!(
+                        "this node gave up waiting, and answers code 1 for unknown topics, which a missing broker may \
+                         have; {missing}. If no client needs those, stop the old nameservers, or remove adoptFrom and \
+                         restart this node"
+                    );
+                    (AdoptionStage::Incomplete, Some(alert))
+                }
+                Some(silence) if overdue.is_empty() => (
+                    AdoptionStage::Complete,
+                    Some(format!("this node gave up waiting, and its routes may lack brokers; {silence}")),
+                ),
+                _ => (AdoptionStage::Complete, None),
+            };
+            if self.overdue.as_ref() != Some(&overdue) {
+                self.record(serde_json::json!(overdue).to_string().into()).await;
+                self.overdue = Some(overdue);
+            }
+            running.service.adoption().set(stage, alert);
+            drop(table);
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn record(&self, note: Vec<u8>) {
+        if let Err(error) = replace_file(&self.data, ADOPTED_FILE, note).await {
+            let path = self.data.join(ADOPTED_FILE);
+            tracing::warn!(
+                "cannot write {}: {error}; remove adoptFrom before the next start",
+                path.display()
+            );
+        }
+    }
+
+    fn all_listed(&self) -> impl Iterator<Item = &BrokerKey> {
+        self.listed.values().flat_map(|(_, brokers)| brokers)
     }
 
     /// Queries all old nameservers and returns the failures. A node that is itself adopting returns no list,
@@ -109,7 +160,7 @@ impl OldNameservers {
                 Ok(brokers) if brokers.is_empty() && !self.listed.contains_key(address) => {
                     failures.push(format!("{address} lists no broker"))
                 }
-                Ok(brokers) => drop(self.listed.insert(address.clone(), brokers)),
+                Ok(brokers) => drop(self.listed.insert(address.clone(), (Instant::now(), brokers))),
                 Err(why) => failures.push(format!("{address}: {why}")),
             }
         }
@@ -117,14 +168,14 @@ impl OldNameservers {
     }
 
     /// Describes what is missing and how to fix it; `None` if nothing is.
-    fn missing(&self, table: &RouteInfo, failures: &[String]) -> Option<String> {
+    fn describe_missing(&self, table: &RouteInfo, failures: &[String]) -> Option<String> {
         if self.listed.is_empty() {
             return Some(format!(
                 "no old nameserver has answered with brokers: {}; correct or remove adoptFrom",
                 failures.join(", ")
             ));
         }
-        let all: BTreeSet<&BrokerKey> = self.listed.values().flatten().collect();
+        let all: BTreeSet<&BrokerKey> = self.all_listed().collect();
         let missing = all.iter().filter(|broker| table.live(broker).is_none());
         let mut missing: Vec<&str> = missing.map(|broker| &*broker.address).collect();
         let count = missing.len();

@@ -18,8 +18,8 @@ pub(crate) fn authorize(local: &LocalNode, hello: &Hello, me: &NodeInfo) -> Opti
         return None;
     }
     // Only a member is called with its directory. Its address may belong to a node with another ID by now.
-    if hello.target_directory.is_some() && related_clusters::is_related(local, caller) {
-        related_clusters::report(local, caller);
+    if hello.target_directory.is_some() {
+        related_clusters::note_call(local, caller, hello.target);
     }
     if hello.target != me.node_id || caller.node_id == me.node_id {
         if hello.target_directory.is_some()

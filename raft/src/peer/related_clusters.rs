@@ -1,5 +1,6 @@
 //! Two clusters are related if one was restored or recovered from the other, or both from a third. Their nodes have the
-//! same addresses and clients, so only one of them may run.
+//! same addresses and clients, so only one of them may run. The same may hold for a cluster that a member has founded after
+//! losing its disk.
 
 use super::node_info::NodeInfo;
 use crate::api::{AlertKey, NodeId};
@@ -19,8 +20,27 @@ pub(crate) fn is_related(local: &LocalNode, other: &NodeInfo) -> bool {
     clusters.is_some_and(|(mine, theirs)| mine != theirs && mine & ORIGIN_BITS == theirs & ORIGIN_BITS)
 }
 
+/// Handles a call from a node that takes this one for its cluster's `member`.
+pub(super) fn note_call(local: &LocalNode, caller: &NodeInfo, member: NodeId) {
+    if is_related(local, caller) {
+        return report(local, caller);
+    }
+    let (me, peer) = (local.id(), caller.node_id);
+    let Some((mine, theirs)) = local.directory.cluster_id().zip(caller.cluster_id) else { return };
+    // The host may have been reused on purpose, so this node goes on serving.
+    if mine != theirs && caller.leader() == Some(peer) && local.members.load().ids().iter().eq([&me]) {
+        let text = format!(
+            "this node ({me}) is a cluster of its own, but node {peer}, the leader of another ({theirs:032x}), calls it as \
+             its member {member}. If it is that member and has lost its data, it gives clients wrong answers: stop it, and \
+             replace it as `raft-namesrv docs alerts` says. Otherwise run `raft-namesrv members remove {member}` in that \
+             cluster"
+        );
+        local.alerts.raise_expiring(AlertKey::FormerCluster, text);
+    }
+}
+
 /// Raises the alert about a node of a related cluster. Either cluster may have the data that matters.
-pub(super) fn report(local: &LocalNode, other: &NodeInfo) {
+fn report(local: &LocalNode, other: &NodeInfo) {
     let majorities = match (local.has_leader.load(Ordering::Relaxed), other.leader().is_some()) {
         (true, true) => "Both have a majority, and accept writes",
         (true, false) => "Only this one has a majority",

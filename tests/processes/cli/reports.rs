@@ -132,6 +132,23 @@ fn former_cluster_raises_an_alert_while_it_calls() {
 }
 
 #[test]
+fn wiped_member_that_has_founded_a_cluster_raises_an_alert_until_it_is_removed() {
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = cluster(dir.path());
+    healthy(&nodes[0]);
+    let alone = format!("1={}", nodes[0].peers());
+    let mut stopped: Vec<_> = nodes.into_iter().map(Node::kill).collect();
+    let founder = stopped.remove(0).wiped().with("--members", &alone).start();
+    healthy(&founder);
+    let former: Vec<_> = stopped.iter().map(|node| node.start_unready()).collect();
+    let report = alerted(&founder, &["former-cluster"]).to_string();
+    assert!(report.contains("members remove 1"), "{report}");
+    until_exits(0, &format!("kv put n k v -n {}", founder.at()));
+    until_exits(0, &format!("members remove 1 -n {}", former[0].at()));
+    healthy(&founder);
+}
+
+#[test]
 fn status_advises_a_promotion_and_equal_tokens() {
     let dir = tempfile::tempdir().unwrap();
     let (own, peers) = (free_address(), free_address());

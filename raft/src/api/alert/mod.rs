@@ -126,7 +126,7 @@ pub enum AlertKey {
     HiddenTopics,
     /// The members have different values of `aclMode`.
     AclModes,
-    /// The clusters from before and after a recovery or a restore both have a running node.
+    /// The clusters from before and after a recovery, a restore or the loss of a first node's disk both have a running node.
     FormerCluster,
     /// Java's KV file has entries that may be newer than the cluster's.
     JavaKvFile,

@@ -140,7 +140,11 @@ fn runtime_for(command: &Command) -> Result<Runtime, String> {
     let no_thread = |error| advice::no_thread(&error);
     raft::util::try_threads(1).map_err(no_thread)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| format!("cannot start the runtime: {error}"))?;
+    let runtime = runtime.map_err(|error| match error.kind() {
+        // Another process of the user may have taken the last thread since the trial.
+        std::io::ErrorKind::WouldBlock => no_thread(error),
+        _ => format!("cannot start the runtime: {error}"),
+    })?;
     if matches!(command, Command::Serve(_)) {
         raft::util::try_threads(serve::THREADS_MIN).map_err(no_thread)?;
     }

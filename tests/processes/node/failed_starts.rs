@@ -3,6 +3,7 @@
 use crate::process::{Node, failure_of, unprivileged_serve};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, chown, symlink};
+use std::os::unix::process::CommandExt;
 
 #[test]
 fn wrong_paths_are_explained() {
@@ -56,8 +57,12 @@ fn advice_for_another_users_secret_leads_to_a_start() {
 fn thread_limit_is_no_panic() {
     let dir = tempfile::tempdir().unwrap();
     for limit in 1..=6 {
-        let output =
-            unprivileged_serve(dir.path(), &["prlimit", &format!("--nproc={limit}")]).output().unwrap();
+        let mut serve = unprivileged_serve(dir.path(), &["prlimit", &format!("--nproc={limit}")]);
+        // The limit counts all threads of a user, and other tests start and stop theirs.
+        if rustix::process::geteuid().is_root() {
+            serve.uid(65_533);
+        }
+        let output = serve.output().unwrap();
         let text = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.code() == Some(1) && text.contains("ulimit -u"), "{limit}: {output:?}");
     }

@@ -181,10 +181,10 @@ fn switchover_survives_every_fault_at_every_stage() {
     assert!(failed.is_empty(), "{}", failures::summary(done.len(), &failed));
 }
 
-/// `SIM_SEED` selects one case.
+/// `SIM_SEED` selects one case if this test is named. Otherwise its trace would mix with that of the ordinary run.
 #[test]
 fn drill_in_an_idle_group_weakens_no_protection() {
-    let single = env_number("SIM_SEED");
+    let single = env_number("SIM_SEED").filter(|_| std::env::args().any(|word| word == "drill"));
     let seeds = (single.unwrap_or(0)..).take(if single.is_some() { 1 } else { Failure::ALL.len() });
     let (done, failed) = run_each(seeds, " SIM_ARGS=drill", |seed| {
         let failure = Failure::ALL[usize::try_from(seed).unwrap() % Failure::ALL.len()];

@@ -113,8 +113,11 @@ async fn serve(args: Args) -> Result<(), Failure> {
     let is_default_command = args.is_default_of_image();
     let (mut config, variables) = args.config()?;
     // `dev` and `chaos` know where their nodes' files are.
-    if !crate::tools::child::is_child() {
-        image::place_data(&mut config, is_default_command);
+    if !crate::tools::child::is_child()
+        && let Some(placed) = image::place_data(&config.node.data, is_default_command)
+    {
+        (config.node.data, config.unclear_directory) = (placed.data, placed.refusal);
+        config.warnings.extend(placed.warning);
     }
     let given = Given { config, variables, is_drop_in };
     match (print, check) {

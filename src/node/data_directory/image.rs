@@ -3,7 +3,6 @@
 //!
 //! The entry point cannot decide this: a pod's `command` bypasses it, and it does not know the settings.
 
-use crate::config::Config;
 use crate::util::paths;
 use std::cell::OnceCell;
 use std::fs;
@@ -22,10 +21,29 @@ pub(crate) fn is_present() -> bool {
     Path::new(VOLUME_LINK).is_symlink()
 }
 
-/// Chooses the directory to use for the configured one, and warns if existing data overrules the usual choice. Outside the
-/// image, the configured one stays.
-pub(crate) fn place_data(config: &mut Config, is_default_command: bool) {
-    let (Ok(volume), Ok(working)) = (fs::read_link(VOLUME_LINK), std::env::current_dir()) else { return };
+/// The directory to use for the configured one.
+pub(crate) struct Placement {
+    pub(crate) data: PathBuf,
+    /// Set if existing data overrules the usual choice.
+    pub(crate) warning: Option<String>,
+    /// Why the node must not start there.
+    pub(crate) refusal: Option<String>,
+}
+
+/// Returns `None` outside the image.
+pub(crate) fn place_data(configured: &Path, is_default_command: bool) -> Option<Placement> {
+    let (volume, working) = (fs::read_link(VOLUME_LINK).ok()?, std::env::current_dir().ok()?);
+    let mounts = mount_points(&String::from_utf8_lossy(&fs::read("/proc/self/mounts").unwrap_or_default()));
+    Some(place(&working, &volume, &mounts, configured, is_default_command))
+}
+
+fn place(
+    working: &Path,
+    volume: &Path,
+    mounts: &[PathBuf],
+    configured: &Path,
+    is_default_command: bool,
+) -> Placement {
     let unreachable = OnceCell::new();
     let has_node = |path: &Path| {
         paths::exists(&path.join(MARKER_FILE)).unwrap_or_else(|error| {
@@ -36,15 +54,14 @@ pub(crate) fn place_data(config: &mut Config, is_default_command: bool) {
             false
         })
     };
-    let mounts = mount_points(&String::from_utf8_lossy(&fs::read("/proc/self/mounts").unwrap_or_default()));
     let resolved = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let container = Container {
-        working: &working,
-        volume: &volume,
+        working,
+        volume,
         has_node: &has_node,
         is_mounted: &|path| mounts.iter().any(|mount| resolved(path).starts_with(mount)),
     };
-    let (usual, chosen) = container.choose(&config.node.data, is_default_command);
+    let (usual, chosen) = container.choose(configured, is_default_command);
     let warning = (resolved(&usual) != resolved(&chosen)).then(|| {
         let (usual, chosen) = (usual.display(), chosen.display());
         format!(
@@ -52,13 +69,10 @@ pub(crate) fn place_data(config: &mut Config, is_default_command: bool) {
              the node and move its files; to keep it, set RAFT_NAMESRV_DATA or dataDirectory to {chosen}"
         )
     });
-    config.warnings.extend(warning);
-    if !has_node(&chosen)
-        && let Some((path, error)) = unreachable.get().filter(|(path, _)| resolved(path) != resolved(&chosen))
-    {
-        config.unclear_directory = Some(super::may_hold_a_node(path, error));
-    }
-    config.node.data = chosen;
+    let is_new = !has_node(&chosen);
+    let other = unreachable.get().filter(|(path, _)| is_new && resolved(path) != resolved(&chosen));
+    let refusal = other.map(|(path, error)| super::may_hold_a_node(path, error));
+    Placement { data: chosen, warning, refusal }
 }
 
 struct Container<'a> {
@@ -113,6 +127,20 @@ fn mount_points(table: &str) -> Vec<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn place_that_cannot_be_reached_stops_only_a_new_node() {
+        let dir = tempfile::tempdir().unwrap();
+        let volume = dir.path().join("volume");
+        // Unlike a permission, a loop also stops root.
+        std::os::unix::fs::symlink("state", dir.path().join("state")).unwrap();
+        let refusal = |configured: &Path| place(dir.path(), &volume, &[], configured, true).refusal;
+        assert!(refusal(Path::new("state")).unwrap().contains("state may hold this node's data"));
+        assert_eq!(refusal(&dir.path().join("named")), None);
+        fs::create_dir(&volume).unwrap();
+        fs::write(volume.join(MARKER_FILE), "").unwrap();
+        assert_eq!(refusal(Path::new("state")), None);
+    }
 
     /// Each case has the configured and the working directory, the mounts, the places with a node, and the choice.
     fn assert_choices(is_default_command: bool, cases: &[(&str, &str, &str, &str, &str)]) {

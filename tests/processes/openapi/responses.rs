@@ -173,7 +173,7 @@ fn controller(api: &mut Api, node: &Node) {
         200,
         node,
         "POST /api/v1/controller/elect",
-        &json!({"broker": "play-broker-0", "id": 9, "fence": true, "dryRun": true}),
+        &json!({"broker": "play-broker-0", "id": 9, "fence": true, "allowMissingTopics": true, "dryRun": true}),
     );
     api.expect(
         200,

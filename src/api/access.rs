@@ -15,9 +15,15 @@ pub(crate) enum Access {
     Reader,
     /// An operator, or the holder of a token in the node's file.
     Token,
+    /// Like [`Access::Token`], but the request uses the cluster's power. So only current tables can admit an operator.
+    CurrentToken,
 }
 
 impl Access {
+    pub(crate) fn needs_token(self) -> bool {
+        matches!(self, Self::Token | Self::CurrentToken)
+    }
+
     /// Returns what a request needs, even if no route serves it. `target` may include a query.
     pub(crate) fn of(method: &Method, target: &str) -> Self {
         let path = target.split_once('?').map_or(target, |(path, _)| path);
@@ -42,12 +48,14 @@ mod tests {
                             /api/v1/status /api/v1/cluster /api/v1/controller";
         const READER: &str = "settings config route cluster/route topics cluster/topics topics/lost brokers fleet views kv \
                               kv/entries changes history watch";
-        const TOKEN: &str = "log backup users requests";
+        const TOKEN: &str = "log users requests";
         for route in ALL {
             let name = route.path.strip_prefix("/api/v1/").unwrap_or_default();
             let is_in = |list: &str, word| list.split_whitespace().any(|listed| listed == word);
             let recorded = match route.method {
-                Method::POST | Method::DELETE => Access::Token,
+                _ if name == "drain" => Access::Token,
+                Method::POST | Method::DELETE => Access::CurrentToken,
+                _ if name == "backup" => Access::CurrentToken,
                 _ if is_in(OPEN, route.path) => Access::Open,
                 _ if is_in(READER, name) => Access::Reader,
                 _ if is_in(TOKEN, name) => Access::Token,

@@ -58,20 +58,20 @@ routes! {
     WATCH: GET "/api/v1/watch", Reader, WatchQuery => Raw;
 
     // A backup contains the users' secrets, and the other three reveal who does what.
-    BACKUP: GET "/api/v1/backup", Token, BackupQuery => Raw;
+    BACKUP: GET "/api/v1/backup", CurrentToken, BackupQuery => Raw;
     LOG: GET "/api/v1/log", Token, () => Raw;
     USERS: GET "/api/v1/users", Token, Freshness => Vec<UserView>;
     REQUESTS: GET "/api/v1/requests", Token, AuditQuery => Vec<MemberAnswer<Vec<RequestRecord>>>;
 
-    SET_ACCESS: POST "/api/v1/settings", Token, AccessSetting => AccessSetting;
-    CHANGE_USER: POST "/api/v1/users", Token, UserChangeRequest => Vec<UserView>;
-    CHANGE_MEMBERS: POST "/api/v1/members", Token, MemberChangeRequest => Vec<MemberView>;
-    TRANSFER: POST "/api/v1/transfer", Token, TransferRequest => TransferResponse;
+    SET_ACCESS: POST "/api/v1/settings", CurrentToken, AccessSetting => AccessSetting;
+    CHANGE_USER: POST "/api/v1/users", CurrentToken, UserChangeRequest => Vec<UserView>;
+    CHANGE_MEMBERS: POST "/api/v1/members", CurrentToken, MemberChangeRequest => Vec<MemberView>;
+    TRANSFER: POST "/api/v1/transfer", CurrentToken, TransferRequest => TransferResponse;
     DRAIN: POST "/api/v1/drain", Token, DrainRequest => StatusView;
     UNDRAIN: DELETE "/api/v1/drain", Token, () => StatusView;
-    ACKNOWLEDGE: POST "/api/v1/alerts", Token, AcknowledgeRequest => AcknowledgeRequest;
-    REPORT_BACKUP: POST "/api/v1/backup/schedule", Token, ScheduleReport => ScheduleReport;
-    ELECT: POST "/api/v1/controller/elect", Token, ElectRequest => GroupResult;
-    IMPORT: POST "/api/v1/controller/import", Token, ImportRequest => GroupResult;
-    MAINTAIN: POST "/api/v1/controller/maintenance", Token, MaintenanceRequest => Maintained;
+    ACKNOWLEDGE: POST "/api/v1/alerts", CurrentToken, AcknowledgeRequest => AcknowledgeRequest;
+    REPORT_BACKUP: POST "/api/v1/backup/schedule", CurrentToken, ScheduleReport => ScheduleReport;
+    ELECT: POST "/api/v1/controller/elect", CurrentToken, ElectRequest => GroupResult;
+    IMPORT: POST "/api/v1/controller/import", CurrentToken, ImportRequest => GroupResult;
+    MAINTAIN: POST "/api/v1/controller/maintenance", CurrentToken, MaintenanceRequest => Maintained;
 }

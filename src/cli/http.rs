@@ -2,14 +2,14 @@
 
 use super::cause::Cause;
 use super::client::Client;
-use super::target::{HTTP_SCHEME, Target};
+use super::target::{HTTP_SCHEME, Target, combine_failures, warn_skipped};
 use super::{Failure, identity, output};
-use crate::api::{ClusterQuery, ClusterView, HashQuery, Raw, Request, routes};
+use crate::api::{ClusterQuery, ClusterView, HashQuery, Raw, Request, StatusView, routes};
 use crate::client::http::{Download, call, parse, send};
 pub(crate) use crate::client::locate::Located;
 use crate::client::locate::{Locator, NotLocated};
 use crate::client::{CallError, HttpResponse};
-use hyper::Method;
+use hyper::{Method, StatusCode};
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 
@@ -87,6 +87,54 @@ async fn http_address(address: &str, timeout: Duration) -> Result<String, Failur
 /// # Errors
 /// Fails if no member responds.
 pub(crate) async fn any_member(target: &Target) -> Result<Located, Failure> {
+    Ok(quickest_member(target).await?.1)
+}
+
+/// Runs `ask` at [any member](any_member), and at the next while one cannot judge the token: it may lag, or the token may
+/// be another node's own. Such a member has changed nothing.
+///
+/// # Errors
+/// Fails if no member admits the token, or `ask` fails otherwise.
+pub(crate) async fn at_a_member<T>(
+    target: &Target,
+    ask: impl AsyncFn(&Located) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let (mut rest, mut skipped) = (target.clone(), Vec::<Failure>::new());
+    while skipped.is_empty() || !rest.addresses().is_empty() {
+        let (address, member) = match quickest_member(&rest).await {
+            Ok(found) => found,
+            Err(failure) => {
+                skipped.push(failure);
+                break;
+            }
+        };
+        let passes_on = [StatusCode::UNAUTHORIZED, StatusCode::SERVICE_UNAVAILABLE].map(Some);
+        match ask(&member).await {
+            Err(failure) if passes_on.contains(&failure.http_status) => skipped.push(failure),
+            result => {
+                warn_skipped(skipped.iter().filter(|failure| failure.cause != Some(Cause::TokenRequired)));
+                return result;
+            }
+        }
+        rest =
+            rest.with_addresses(rest.addresses().iter().filter(|other| *other != address).cloned().collect());
+    }
+    Err(combine_failures(skipped))
+}
+
+/// Sends a request that needs a token [to a member](at_a_member).
+///
+/// # Errors
+/// See [`at_a_member`].
+pub(crate) async fn operate<T: DeserializeOwned>(
+    target: &Target,
+    request: &Request<T>,
+    timeout: Duration,
+) -> Result<T, Failure> {
+    at_a_member(target, async |member| api_at(&member.http, request, timeout).await).await
+}
+
+async fn quickest_member(target: &Target) -> Result<(&str, Located), Failure> {
     let member = async |address: &str| {
         let found = locate(address, target.timeout()).await?;
         match found.status.role.as_str() {
@@ -96,7 +144,7 @@ pub(crate) async fn any_member(target: &Target) -> Result<Located, Failure> {
             }
         }
     };
-    Ok(target.any(member).await?.1)
+    target.any(member).await
 }
 
 /// Sends a request to the JSON API of the node that serves RocketMQ at `address`.
@@ -146,12 +194,16 @@ pub(crate) async fn table_and_source<T: DeserializeOwned>(
         };
         download_at(&http, &request.target, target.timeout_or(TABLE_TIMEOUT), collect).await?;
         let table = parse(&http, request, &body)?;
-        if status.stale {
-            output::warning(&format!("node {} has no leader, so this may be out of date", status.node_id));
-        }
+        warn_if_stale(&status);
         Ok((http, table))
     };
     target.first(read).await
+}
+
+pub(crate) fn warn_if_stale(status: &StatusView) {
+    if status.stale {
+        output::warning(&format!("node {} has no leader, so this may be out of date", status.node_id));
+    }
 }
 
 /// Sends a request to the JSON API at the HTTP address `http`.

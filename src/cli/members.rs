@@ -175,16 +175,16 @@ async fn request(
     change: &MemberChangeRequest,
     target: &Target,
 ) -> Result<(String, Vec<MemberView>), Failure> {
-    let address = http::any_member(target).await?.http;
-    let request = routes::CHANGE_MEMBERS.request(change);
-    let changed = http::api_at(&address, &request, target.timeout_or(CHANGE_TIMEOUT)).await;
-    let members = changed.map_err(|mut failure| {
+    let (request, timeout) = (routes::CHANGE_MEMBERS.request(change), target.timeout_or(CHANGE_TIMEOUT));
+    let send = async |member: &http::Located| {
+        Ok((member.http.clone(), http::api_at(&member.http, &request, timeout).await?))
+    };
+    http::at_a_member(target, send).await.map_err(|mut failure| {
         if failure.cause == Some(Cause::OutcomeUnknown) && failure.http_status.is_none() {
             failure.message += ", so check `raft-namesrv members list`";
         }
         failure
-    })?;
-    Ok((address, members))
+    })
 }
 
 async fn list(target: &Target) -> Result<(), Failure> {

@@ -157,15 +157,17 @@ async fn set_access(key: &str, value: &str, target: &Target) -> Result<(), Failu
     if let Some(warning) = &warning {
         output::warning(warning);
     }
-    let member = http::any_member(target).await?;
-    if !ClusterVersion(member.status.cluster_version).has(Feature::OnePolicy) {
-        return Err(Failure::refused(format!(
-            "below cluster version 10, each node has its own {key}, so nothing was changed. Set it in each node's file and \
-             restart one at a time, or finish the upgrade (`raft-namesrv docs upgrade`)"
-        )));
-    }
     let request = routes::SET_ACCESS.request(&AccessSetting { name: key.to_owned(), value });
-    let set = http::api_at(&member.http, &request, target.timeout()).await?;
+    let send = async |member: &http::Located| {
+        if !ClusterVersion(member.status.cluster_version).has(Feature::OnePolicy) {
+            return Err(Failure::refused(format!(
+                "below cluster version 10, each node has its own {key}, so nothing was changed. Set it in each node's file and \
+                 restart one at a time, or finish the upgrade (`raft-namesrv docs upgrade`)"
+            )));
+        }
+        http::api_at(&member.http, &request, target.timeout()).await
+    };
+    let set = http::at_a_member(target, send).await?;
     print_set(key, &set.value, target)
 }
 

@@ -20,9 +20,7 @@ pub(crate) struct Args {
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let request = routes::TRANSFER.request(&TransferRequest { to: args.to });
     let timeout = args.target.timeout();
-    // Do not retry on another node: that could transfer leadership twice.
-    let member = http::any_member(&one_cluster::check(&args.target).await?).await?;
-    let done = http::api_at(&member.http, &request, timeout).await?;
+    let done = http::operate(&one_cluster::check(&args.target).await?, &request, timeout).await?;
     match args.target.format() {
         Format::Json => output::json(&done)?,
         Format::Text => output::line(&format!("node {} is the leader", done.leader))?,

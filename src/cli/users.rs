@@ -5,6 +5,7 @@ use crate::api::{Freshness, UserChangeRequest, UserView, routes};
 use crate::util::near_miss::near_miss;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::time::Duration;
 use storage::user::{Role, Secret};
 
 /// Flags of `users`.
@@ -59,7 +60,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
             let secrets = match secret_from {
                 Some(path) => read_secrets(&path, &name).map_err(Failure::refused)?,
                 None => {
-                    let secret = secret_for_new_user(&name, &target).await?;
+                    let secret = token::random_secret();
                     token = Some(format!("{name}:{secret}"));
                     secret
                 }
@@ -68,23 +69,33 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         }
     };
     let target = if change.is_some() { one_cluster::check(&target).await? } else { target };
-    let at = http::any_member(&target).await?.http;
-    let timeout = target.timeout();
-    // Fetch this first, so that the command cannot fail after the change has been applied.
-    let cluster = http::cluster_at(&at, false, timeout).await?;
-    let modes: BTreeMap<_, _> = cluster
-        .nodes
-        .into_iter()
-        .map(|node| (node.id, json!(node.status.and_then(|status| status.acl_mode))))
-        .collect();
     let put = match &change {
         Some(UserChangeRequest::Put { access_key, .. }) => Some(access_key.clone()),
         _ => None,
     };
-    let mut users: Vec<UserView> = match change {
-        Some(change) => http::api_at(&at, &routes::CHANGE_USER.request(&change), timeout).await?,
-        None => http::table(&target, &routes::USERS.request(&Freshness::default())).await?,
+    let timeout = target.timeout();
+    let ask = async |member: &http::Located| {
+        let at = &member.http;
+        if let Some(name) = put.as_ref().filter(|_| token.is_some()) {
+            check_is_new(name, at, timeout).await?;
+        }
+        // Fetch this first, so that the command cannot fail after the change has been applied.
+        let nodes = http::cluster_at(at, false, timeout).await?.nodes;
+        let request = match &change {
+            Some(change) => routes::CHANGE_USER.request(change),
+            None => routes::USERS.request(&Freshness::default()),
+        };
+        let users = http::api_at(at, &request, timeout).await?;
+        if change.is_none() {
+            http::warn_if_stale(&member.status);
+        }
+        Ok((nodes, users))
     };
+    let (nodes, mut users) = http::at_a_member(&target, ask).await?;
+    let modes: BTreeMap<_, _> = nodes
+        .into_iter()
+        .map(|node| (node.id, json!(node.status.and_then(|status| status.acl_mode))))
+        .collect();
     let others = users.iter().map(|user| &user.access_key).filter(|key| Some(*key) != put.as_ref());
     if let Some(mistake) = put.as_ref().and_then(|name| near_miss(name, others)) {
         output::warning(&format!("warning: {mistake}; that user is unchanged"));
@@ -123,15 +134,15 @@ fn print(users: Vec<UserView>, modes: &BTreeMap<u64, Value>) -> Result<(), Failu
 }
 
 /// Refuses a name that exists, because a new secret would lock out everyone who has the old one.
-async fn secret_for_new_user(name: &str, target: &Target) -> Result<String, Failure> {
-    let users =
-        http::table(target, &routes::USERS.request(&Freshness { stale: true, linearizable: true })).await?;
+async fn check_is_new(name: &str, at: &str, timeout: Duration) -> Result<(), Failure> {
+    let request = routes::USERS.request(&Freshness { stale: true, linearizable: true });
+    let users = http::api_at(at, &request, timeout).await?;
     if users.iter().any(|user| user.access_key == name) {
         return Err(Failure::refused(format!(
             "user {name} exists, so nothing was changed; give --secret-from to replace its role and secrets, or delete it first"
         )));
     }
-    Ok(token::random_secret())
+    Ok(())
 }
 
 /// Reads a user's secrets and returns them one per line.

@@ -97,9 +97,8 @@ struct NodeRecords {
 /// Prints the merged audit logs of all members.
 async fn audit(args: &Args) -> Result<(), Failure> {
     let query = AuditQuery { about: args.subject.join("/"), refused: args.refused, limit: Some(args.limit) };
-    let member = http::any_member(&args.target).await?;
     let answers =
-        http::api_at(&member.http, &routes::REQUESTS.request(&query), args.target.timeout()).await?;
+        http::operate(&args.target, &routes::REQUESTS.request(&query), args.target.timeout()).await?;
     let nodes: Vec<_> = answers
         .into_iter()
         .map(|MemberAnswer { id, answer, error, .. }| NodeRecords {

@@ -1,13 +1,14 @@
 //! Authentication for the HTTP port. Every request that always needs a token is audited, and so is every refusal.
 
+use super::error::ApiError;
 use super::host_names::{HostNames, host_of, is_literal};
-use crate::api::{Access, routes};
+use crate::api::{Access, BackupQuery, routes};
 use crate::config::NodeConfig;
 use crate::node::RunningNode;
-use crate::security::access::{AuditedRequest, Proof, Verdict, http_signature};
+use crate::security::access::{AuditedRequest, Credential, Proof, Verdict, http_signature};
 use crate::security::credentials::tokens::Tokens;
 use axum::body::Body;
-use axum::extract::{ConnectInfo, Request, State};
+use axum::extract::{ConnectInfo, Query, Request, State};
 use axum::http::uri::PathAndQuery;
 use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::middleware::Next;
@@ -20,13 +21,15 @@ use std::time::Duration;
 use storage::command::Name;
 use storage::directory::TOKENS_FILE;
 use storage::user::Role;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// Any of these headers marks a request from a web page or a proxy, regardless of its source address.
 const FOREIGN_HEADERS: [&str; 6] =
     ["origin", "sec-fetch-site", "forwarded", "x-forwarded-for", "x-real-ip", "via"];
 
 const WATCH_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(1);
+const WITHDRAWN: &str = "the users or the access settings changed during the request";
 const NO_USER: &str = "with aclMode=enforce, this request needs a valid token or a user's signature; the role client is enough\n";
 const NO_TOKEN: &str = "this request needs a valid token: NAME:SECRET of a user with the role operator, or one from `raft-namesrv token`\n";
 const FOREIGN_HOST: &str = "this port is on loopback, and the request names another host; use an IP address or localhost, or send a token\n";
@@ -34,6 +37,16 @@ const FOREIGN_HOST: &str = "this port is on loopback, and the request names anot
 /// The sender of an authenticated request, as `name@address`.
 #[derive(Debug, Clone)]
 pub(super) struct Operator(pub(super) Name);
+
+/// Why a request is not served.
+enum Refusal {
+    /// The sender has no valid credential. The reason is for the audit log, and the text for the response.
+    Unknown(String, &'static str),
+    /// A user who is no operator.
+    Role(String, Role),
+    /// This node's tables may be too old to judge the sender.
+    Unsure(ApiError),
+}
 
 /// Authorizes the requests to one node.
 pub(super) struct Authorizer {
@@ -54,32 +67,72 @@ impl Authorizer {
         Arc::new(Self { token_file, trust_loopback, host_names, running })
     }
 
-    /// Returns the sender's name and role. Reads the token file on every call, so that a revocation takes effect
+    /// Returns the sender's name and credential. Reads the token file on every call, so that a revocation takes effect
     /// immediately.
-    async fn authenticate(&self, peer: SocketAddr, headers: &HeaderMap) -> Result<(String, Role), String> {
-        let Some(value) = headers.get(header::AUTHORIZATION) else {
+    async fn authenticate(
+        &self,
+        peer: SocketAddr,
+        headers: &HeaderMap,
+    ) -> Result<(String, Credential), String> {
+        if !headers.contains_key(header::AUTHORIZATION) {
             let is_trusted = self.trust_loopback && is_local(peer, headers);
             return is_trusted
-                .then(|| ("loopback".to_owned(), Role::Operator))
+                .then(|| ("loopback".to_owned(), Credential::OfNode))
                 .ok_or_else(|| "no token".to_owned());
-        };
-        let parts = str::from_utf8(value.as_bytes()).unwrap_or_default().split_once(' ');
-        let (_, token) =
-            parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).ok_or("no bearer token")?;
-        let (token, path) = (token.trim(), self.token_file.clone());
-        let tokens = on_thread(move || Tokens::read(&path)).await.map_err(|e| e.to_string())?;
-        if let Some(name) = tokens.as_ref().ok().and_then(|tokens| tokens.name_of(token)) {
-            return Ok((name.to_owned(), Role::Operator));
         }
-        let table = self.running.node.table();
-        match Proof::of_token(token, &table) {
-            Some(user) => {
-                self.running.service.audit.note_use(user, &table);
-                Ok((user.name.to_string(), user.role))
-            }
+        let (token, table) = (token_in(headers).ok_or("no bearer token")?, self.running.node.table());
+        if let Some(user) = Proof::of_token(token, &table) {
+            self.running.service.audit.note_use(user, &table);
+            return Ok((user.name.to_string(), user.into()));
+        }
+        let path = self.token_file.clone();
+        let tokens = on_thread(move || Tokens::read(&path)).await.map_err(|e| e.to_string())?;
+        match tokens.as_ref().ok().and_then(|tokens| tokens.name_of(token)) {
+            Some(name) => Ok((name.to_owned(), Credential::OfNode)),
             None if token.contains(':') => Err("a wrong user or secret in the token".to_owned()),
             None => Err(tokens.err().unwrap_or_else(|| "unknown token".to_owned())),
         }
+    }
+
+    /// Checks a request that always needs a token, and returns the sender's name.
+    async fn check_operator(
+        &self,
+        peer: SocketAddr,
+        uri: &Uri,
+        headers: &HeaderMap,
+        access: Access,
+    ) -> Result<String, Refusal> {
+        let mut sender = self.authenticate(peer, headers).await;
+        let is_of_user = !matches!(sender, Ok((_, Credential::OfNode)))
+            && token_in(headers).is_some_and(|token| token.contains(':'));
+        if is_of_user && access == Access::CurrentToken && !is_stale_backup(uri) {
+            self.pass_barrier(uri).await?;
+            sender = self.authenticate(peer, headers).await;
+        }
+        let (name, credential) = sender.map_err(|why| Refusal::Unknown(why, NO_TOKEN))?;
+        match credential.role(&self.running.node.table()) {
+            Some(Role::Operator) => Ok(name),
+            Some(role) => Err(Refusal::Role(name, role)),
+            None => Err(Refusal::Unknown(WITHDRAWN.to_owned(), NO_TOKEN)),
+        }
+    }
+
+    /// Waits until the tables have every acknowledged change of the users.
+    async fn pass_barrier(&self, uri: &Uri) -> Result<(), Refusal> {
+        let node = &self.running.node;
+        let Err(error) = node.read_barrier(Instant::now() + BARRIER_TIMEOUT).await else { return Ok(()) };
+        let advice = match node.other_leader() {
+            Some(id) => {
+                let address = node.table().addresses_of(id).map(|known| format!(" at {}", known.client));
+                format!("Ask the leader, node {id}{}", address.unwrap_or_default())
+            }
+            None => "Try again once the node has a leader".to_owned(),
+        };
+        let other_way =
+            if uri.path() == routes::BACKUP.route.path { ", or use `backup --stale`" } else { "" };
+        Err(Refusal::Unsure(ApiError::of_read(&error).with_message(format!(
+            "this node may lack changes to the users ({error}), so nothing was changed. {advice}{other_way}"
+        ))))
     }
 
     /// Checks a read that needs no token by default. The error is the reason for the audit log, and the text of the response.
@@ -135,11 +188,38 @@ impl Authorizer {
         next.run(request).await.map(|body| Body::from_stream(body.into_data_stream().take_until(refused)))
     }
 
-    fn refuse(&self, audited: AuditedRequest, why: &str, text: &'static str) -> Response {
-        let status = StatusCode::UNAUTHORIZED;
-        self.running.service.audit.record(audited, Verdict::Refused, status.as_u16().into(), why);
-        (status, [(header::WWW_AUTHENTICATE, "Bearer")], text).into_response()
+    /// Records the refusal. `audited` takes the sender's name.
+    fn refuse(&self, audited: impl Fn(&str) -> AuditedRequest, refusal: Refusal) -> Response {
+        let (name, why, response) = match refusal {
+            Refusal::Unknown(why, text) => {
+                let challenge = [(header::WWW_AUTHENTICATE, "Bearer")];
+                (String::new(), why, (StatusCode::UNAUTHORIZED, challenge, text).into_response())
+            }
+            Refusal::Role(name, role) => {
+                let why =
+                    format!("user {name} has the role {role}, and this request needs the role operator");
+                let response = (StatusCode::FORBIDDEN, format!("{why}\n")).into_response();
+                (name, why, response)
+            }
+            // This is no verdict on the sender.
+            Refusal::Unsure(error) => return error.into_response(),
+        };
+        let status = response.status().as_u16().into();
+        self.running.service.audit.record(audited(&name), Verdict::Refused, status, &why);
+        response
     }
+}
+
+fn token_in(headers: &HeaderMap) -> Option<&str> {
+    let (scheme, token) =
+        str::from_utf8(headers.get(header::AUTHORIZATION)?.as_bytes()).ok()?.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
+}
+
+/// Such a backup has only what this node knows, and must work without a majority.
+fn is_stale_backup(uri: &Uri) -> bool {
+    uri.path() == routes::BACKUP.route.path
+        && Query::<BackupQuery>::try_from_uri(uri).is_ok_and(|query| query.stale)
 }
 
 /// Whether the request comes directly from a program on this host. A web page can also make a browser call a
@@ -159,29 +239,19 @@ pub(super) async fn check(
 ) -> Response {
     let (method, path) = (request.method(), request.uri().path());
     let audited = |name: &str| AuditedRequest::new(name, peer.to_string().into(), method.as_str(), path);
-    if Access::of(method, path) != Access::Token {
+    let access = Access::of(method, path);
+    if !access.needs_token() {
         return match authorizer.check_read(peer, request.uri(), request.headers()).await {
             Ok(()) if path == routes::WATCH.route.path => {
                 authorizer.serve_while_allowed(peer, request, next).await
             }
             Ok(()) => next.run(request).await,
-            Err((why, text)) => authorizer.refuse(audited(""), &why, text),
+            Err((why, text)) => authorizer.refuse(audited, Refusal::Unknown(why, text)),
         };
     }
-    let name = match authorizer.authenticate(peer, request.headers()).await {
-        Ok((name, Role::Operator)) => name,
-        Ok((name, role)) => {
-            let why = format!("user {name} has the role {role}, and this request needs the role operator");
-            let status = StatusCode::FORBIDDEN;
-            authorizer.running.service.audit.record(
-                audited(&name),
-                Verdict::Refused,
-                status.as_u16().into(),
-                &why,
-            );
-            return (status, why + "\n").into_response();
-        }
-        Err(why) => return authorizer.refuse(audited(""), &why, NO_TOKEN),
+    let name = match authorizer.check_operator(peer, request.uri(), request.headers(), access).await {
+        Ok(name) => name,
+        Err(refusal) => return authorizer.refuse(audited, refusal),
     };
     let audited = audited(&name);
     request.extensions_mut().insert(Operator(format!("{name}@{peer}").into()));

@@ -100,7 +100,7 @@ fn caller(operator: Operator, broker: &str) -> Result<Caller<'static>, ApiError>
         return Err(ApiError::refused(StatusCode::BAD_REQUEST, why));
     }
     let peer = operator.0;
-    // Tokens do not depend on the tables.
+    // The token was checked behind a read barrier.
     Ok(Caller { peer, is_permitted: &|_| true, deadline: Instant::now() + TIMEOUT })
 }
 

@@ -22,7 +22,7 @@ impl Document {
         let operation = &mut self.root["paths"][path.replace('*', "")][method.as_str().to_lowercase()];
         assert!(operation.is_object(), "describe {method} {path} in template.yaml");
         let mut errors = vec![("default", "Error")];
-        if *access == Access::Token {
+        if access.needs_token() {
             operation["security"] = json!([{"token": []}]);
             errors.extend([("401", "Unauthorized"), ("403", "Forbidden")]);
         }

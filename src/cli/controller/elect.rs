@@ -32,11 +32,10 @@ pub(super) struct Args {
 pub(super) async fn run(
     Args { name, id, force, allow_missing_topics, dry_run, target }: Args,
 ) -> Result<(), Failure> {
-    // Do not retry on another node: that could switch over twice.
-    let member = http::any_member(&one_cluster::check(&target).await?).await?;
+    let target = one_cluster::check(&target).await?;
     let request =
         ElectRequest { broker: name.into(), id, force, fence: !force, allow_missing_topics, dry_run };
-    let done = send(&member.http, request, &target).await?;
+    let done = send(request, &target).await?;
     if target.format() == Format::Json {
         output::json(&done)?;
     } else if let Some(preview) = &done.preview {
@@ -64,15 +63,15 @@ pub(super) async fn hand_over(broker: &str, id: i64, target: &Target) -> Result<
         allow_missing_topics: false,
         dry_run: false,
     };
-    let done = send(&http::any_member(target).await?.http, request, target).await?;
+    let done = send(request, target).await?;
     done.change.iter().chain(&done.risk).for_each(|line| output::warning(line));
     Ok(())
 }
 
-async fn send(http: &str, request: ElectRequest, target: &Target) -> Result<GroupResult, Failure> {
+async fn send(request: ElectRequest, target: &Target) -> Result<GroupResult, Failure> {
     let timeout =
         target.timeout() + if request.fence || request.dry_run { BROKERS_WAIT } else { Duration::ZERO };
-    http::api_at(http, &routes::ELECT.request(&request), timeout).await
+    http::operate(target, &routes::ELECT.request(&request), timeout).await
 }
 
 /// Brokers copy consumer offsets on their own, and the nodes do not compare them.

@@ -71,13 +71,15 @@ enum Verdict {
 /// Fails if the source has none of the groups, or any group cannot be imported.
 pub(super) async fn run(args: &Args) -> Result<(), Failure> {
     let timeout = args.target.timeout();
-    let member = http::any_member(&one_cluster::check(&args.target).await?).await?;
+    let target = one_cluster::check(&args.target).await?;
+    // One error is clearer than one for each group.
+    http::any_member(&target).await?;
     let clusters = clusters_by_broker(args).await?;
     let mut source = connect_to_leader(&args.from, timeout).await?;
     let mut rows = Vec::new();
     for (broker, cluster) in clusters {
         let mut row = Row { broker, result: Verdict::NotAtSource, source: None, error: None };
-        if let Err(failure) = import(args, &mut source, &member.http, cluster, &mut row).await {
+        if let Err(failure) = import(args, &mut source, &target, cluster, &mut row).await {
             row.result = Verdict::Failed;
             row.error = Some(failure.message);
         }
@@ -153,14 +155,14 @@ async fn first<T>(
 async fn import(
     args: &Args,
     source: &mut Client,
-    at: &str,
+    target: &Target,
     cluster: Name,
     row: &mut Row,
 ) -> Result<(), Failure> {
     let Some(group) = read_group(source, &row.broker, cluster).await? else { return Ok(()) };
     row.source = Some(group.clone());
     let import = ImportRequest { broker: row.broker.clone(), source: group, dry_run: args.dry_run };
-    let done = http::api_at(at, &routes::IMPORT.request(&import), args.target.timeout()).await?;
+    let done = http::operate(target, &routes::IMPORT.request(&import), target.timeout()).await?;
     row.result = match done.change {
         None => Verdict::Unchanged,
         Some(_) if args.dry_run => Verdict::WouldImport,

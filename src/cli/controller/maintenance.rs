@@ -97,8 +97,7 @@ impl Options {
             undo: self.undo,
             dry_run: self.dry_run,
         });
-        let (member, timeout) = (http::any_member(&self.target).await?, self.target.timeout() + MASTER_WAIT);
-        http::api_at(&member.http, &request, timeout).await
+        http::operate(&self.target, &request, self.target.timeout() + MASTER_WAIT).await
     }
 
     pub(super) fn print(&self, done: &Maintained) -> Result<(), Failure> {

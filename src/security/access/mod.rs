@@ -6,6 +6,7 @@
 
 mod audit;
 mod broker_keys;
+mod credential;
 pub(crate) mod http_signature;
 mod networks;
 mod secret_uses;
@@ -15,6 +16,7 @@ mod writers;
 pub(crate) use audit::AuditedRequest;
 pub use audit::{AuditLog, AuditQuery, RequestRecord, Verdict};
 pub(crate) use broker_keys::BrokerKeys;
+pub(crate) use credential::Credential;
 pub(crate) use networks::parse_networks;
 pub(crate) use secret_uses::SecretUses;
 pub use storage::access::{AccessPolicy, AclMode, Networks};

@@ -9,7 +9,7 @@ mod lost_data;
 mod maintenance;
 mod member_addresses;
 mod old_builds;
-mod partitions;
+pub(crate) mod partitions;
 mod pods;
 mod replacement;
 mod stale_nodes;

@@ -3,6 +3,7 @@
 mod acl_modes;
 mod audit;
 mod http;
+mod lagging;
 mod notices;
 mod operators;
 mod peers;

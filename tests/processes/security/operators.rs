@@ -3,25 +3,44 @@
 use super::http::status_of;
 use super::{Files, connect, signed, words};
 use crate::client::request;
-use crate::operator::until_exits;
-use crate::process::{Node, cluster_with, failure_of, get, json_of, run, stdout_of, until};
+use crate::operator::{address_list, until_exits};
+use crate::process::{Node, cluster_with, failure_of, json_of, run, status, stdout_of, until};
 use raft_namesrv::test_kit::access::signature;
 use serde_json::Value;
 use storage::user::Secret;
 
-const UNTRUSTING: &str = "-DhttpTrustLoopback=false";
+pub(super) const UNTRUSTING: &str = "-DhttpTrustLoopback=false";
 
 /// Returns the flag with a token of this node's file.
-fn first_token(files: Files, node: &Node) -> String {
+pub(super) fn first_token(files: Files, node: &Node) -> String {
     let token = stdout_of(&["token", "first", "--add-to", node.data().join("http-tokens").to_str().unwrap()]);
     format!("--token-file {}", files.write("first", &token))
 }
 
 /// Runs a command that must succeed without a warning.
-fn quietly(line: &str) -> String {
+pub(super) fn quietly(line: &str) -> String {
     let output = run(&words(line));
     assert!(output.status.success() && output.stderr.is_empty(), "{line}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
+}
+
+/// Returns each route's method and path.
+pub(super) fn all_routes(node: &Node) -> Vec<(String, String)> {
+    let document: Value = node.get("/api/v1/openapi.json").body.parse().unwrap();
+    let routes = document["paths"].as_object().unwrap().iter().flat_map(|(path, methods)| {
+        let methods = methods.as_object().unwrap().keys();
+        methods.map(|method| (method.to_uppercase(), path.replace(['{', '}'], "")))
+    });
+    let routes: Vec<_> = routes.collect();
+    assert!(routes.len() > 40);
+    routes
+}
+
+/// Sends a request without a body, and with the token unless that is empty.
+pub(super) fn status_with(node: &Node, request: &str, token: &str) -> u16 {
+    let header =
+        if token.is_empty() { String::new() } else { format!("\r\nAuthorization: Bearer {}", token.trim()) };
+    status_of(node, request, &format!("Host: 127.0.0.1{header}"))
 }
 
 #[test]
@@ -40,17 +59,7 @@ fn every_route_admits_exactly_its_roles_in_every_mode() {
         senders.push((token, Some(role)));
     }
     senders.extend(["", "a:operator", "a:operator:", ":"].map(|token| (token.to_owned(), None)));
-    let response = get(&node.http(), "/api/v1/openapi.json");
-    let document: Value = serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap();
-    let routes = document["paths"].as_object().unwrap().iter().flat_map(|(path, methods)| {
-        methods
-            .as_object()
-            .unwrap()
-            .keys()
-            .map(|method| (method.to_uppercase(), path.replace(['{', '}'], "")))
-    });
-    let routes: Vec<_> = routes.collect();
-    assert!(routes.len() > 40);
+    let routes = all_routes(&node);
     for mode in ["off", "warn", "enforce"] {
         quietly(&format!("settings set aclMode {mode} {at}"));
         for ((method, path), (token, role)) in
@@ -65,12 +74,7 @@ fn every_route_admits_exactly_its_roles_in_every_mode() {
                 _ => None,
             };
             // Without a body, a change that is admitted fails later.
-            let header = if token.is_empty() {
-                String::new()
-            } else {
-                format!("\r\nAuthorization: Bearer {}", token.trim())
-            };
-            let status = status_of(&node, &format!("{method} {path}"), &format!("Host: 127.0.0.1{header}"));
+            let status = status_with(&node, &format!("{method} {path}"), token);
             let refusal = Some(status).filter(|status| [401, 403].contains(status));
             assert_eq!(refusal, expected, "{method} {path} by {role:?} under {mode}");
         }
@@ -178,4 +182,28 @@ fn unsigned_requests_that_are_only_recorded_cost_one_log_line() {
     assert_eq!(log.iter().filter(|line| line.contains("audit: would be refused")).count(), 2, "{log:#?}");
     let records = stdout_of(&["why", "--refused", "--json", "--http", &node.http()]);
     assert_eq!(records.matches("wouldBeRefused").count(), 41);
+}
+
+#[test]
+fn own_token_of_any_node_works_while_all_addresses_are_listed() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let nodes = cluster_with(dir.path(), &[&[UNTRUSTING], crate::process::STABLE].concat());
+    until("the version has risen", || nodes.iter().all(|node| status(node)["clusterVersion"] != 9));
+    let all = format!("-n {} --timeout-ms 30000", address_list(&nodes));
+    for (number, node) in nodes.iter().enumerate() {
+        let by = first_token(files, node);
+        for line in [
+            &*format!("users put ops-{number} --role operator"),
+            "users list",
+            "why --refused",
+            "settings set aclOpenReads true",
+            &format!("members update {}={}", number + 1, node.peers()),
+        ] {
+            quietly(&format!("{line} {all} {by}"));
+        }
+    }
+    let wrong = files.write("wrong", "no-node-has-this-token");
+    let (_, error) = failure_of(&words(&format!("users delete ops-1 {all} --token-file {wrong}")));
+    assert!(nodes.iter().all(|node| error.contains(&node.http())), "{error}");
 }

@@ -11,6 +11,8 @@ pub(crate) const PROGRAM_HEADER: &str = "sec-program";
 pub(crate) enum Access {
     /// Anyone.
     Open,
+    /// Anyone, but only an [`Access::Reader`] gets the names of topics and KV entries.
+    Partial,
     /// Whoever may look up routes: anyone, unless the node refuses unsigned reads.
     Reader,
     /// An operator, or the holder of a token in the node's file.
@@ -44,8 +46,9 @@ mod tests {
     /// Each route stands here too, so that a new one cannot get its access by a slip.
     #[test]
     fn access_of_every_route_is_as_recorded() {
-        const OPEN: &str = "/ /livez /readyz /metrics /rocketmq/ /rocketmq/{*subgroup} /api/v1 /api/v1/openapi.json \
-                            /api/v1/status /api/v1/cluster /api/v1/controller";
+        const OPEN: &str =
+            "/ /livez /readyz /metrics /rocketmq/ /rocketmq/{*subgroup} /api/v1 /api/v1/openapi.json";
+        const PARTIAL: &str = "status cluster controller";
         const READER: &str = "settings config route cluster/route topics cluster/topics topics/lost brokers fleet views kv \
                               kv/entries changes history watch";
         const TOKEN: &str = "log users requests";
@@ -57,6 +60,7 @@ mod tests {
                 Method::POST | Method::DELETE => Access::CurrentToken,
                 _ if name == "backup" => Access::CurrentToken,
                 _ if is_in(OPEN, route.path) => Access::Open,
+                _ if is_in(PARTIAL, name) => Access::Partial,
                 _ if is_in(READER, name) => Access::Reader,
                 _ if is_in(TOKEN, name) => Access::Token,
                 _ => panic!("{route:?} is not recorded"),

@@ -65,7 +65,8 @@ pub(crate) struct MemberAnswer<T> {
     pub(crate) id: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) answer: Option<T>,
-    /// `unsupported` if the member responded without a result, as an older or a stopping node does.
+    /// `unsupported` if the member responded without a result, as an older or a stopping node does. `refused` if it
+    /// has later users or access settings, which do not admit the caller.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) code: Option<String>,
     /// Why the member did not answer.

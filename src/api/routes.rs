@@ -37,9 +37,9 @@ routes! {
     OPENAPI: GET "/api/v1/openapi.json", Open, () => Raw;
 
     // Commands and pods need the nodes' status, and a load balancer needs the masters.
-    STATUS: GET "/api/v1/status", Open, HashQuery => StatusView;
-    CLUSTER: GET "/api/v1/cluster", Open, ClusterQuery => ClusterView;
-    CONTROLLER: GET "/api/v1/controller", Open, StatusQuery => ControllerView;
+    STATUS: GET "/api/v1/status", Partial, HashQuery => StatusView;
+    CLUSTER: GET "/api/v1/cluster", Partial, ClusterQuery => ClusterView;
+    CONTROLLER: GET "/api/v1/controller", Partial, StatusQuery => ControllerView;
 
     SETTINGS: GET "/api/v1/settings", Reader, () => SettingsView;
     CONFIG: GET "/api/v1/config", Reader, () => ConfigView;

@@ -81,12 +81,13 @@ pub(crate) async fn request(
 ) -> Result<(Response<Incoming>, AbortOnDropHandle<hyper::Result<()>>), Error> {
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     let mut request = Request::builder();
-    // Send credentials only where they may be needed, because some requests go to guessed addresses.
+    // Send credentials only where they may be needed. A request for the status finds out who is at a guessed address.
     let access = Access::of(&method, path);
-    if let Some(token) = identity.token.as_ref().filter(|_| access != Access::Open) {
+    let has_credentials = access != Access::Open && !path.starts_with(api::routes::STATUS.route.path);
+    if let Some(token) = identity.token.as_ref().filter(|_| has_credentials) {
         request = request.header("authorization", [b"Bearer ", token.expose()].concat());
     }
-    if let Some(signature) = identity.sign_path(path).filter(|_| access == Access::Reader) {
+    if let Some(signature) = identity.sign_path(path).filter(|_| has_credentials && !access.needs_token()) {
         request = request.header(http_signature::HEADER, signature);
     }
     let request = request

@@ -14,14 +14,16 @@ use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
+use raft::Phase;
 use raft::util::{on_thread, spawn};
+use std::future::ready;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::command::Name;
 use storage::directory::TOKENS_FILE;
 use storage::user::Role;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// Any of these headers marks a request from a web page or a proxy, regardless of its source address.
 const FOREIGN_HEADERS: [&str; 6] =
@@ -29,6 +31,8 @@ const FOREIGN_HEADERS: [&str; 6] =
 
 const WATCH_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(1);
+/// A read that works without a token must not hang with the disk that has the token file.
+const OPTIONAL_TOKEN_TIMEOUT: Duration = Duration::from_millis(250);
 const WITHDRAWN: &str = "the users or the access settings changed during the request";
 const NO_USER: &str = "with aclMode=enforce, this request needs a valid token or a user's signature; the role client is enough\n";
 const NO_TOKEN: &str = "this request needs a valid token: NAME:SECRET of a user with the role operator, or one from `raft-namesrv token`\n";
@@ -94,24 +98,24 @@ impl Authorizer {
         }
     }
 
-    /// Checks a request that always needs a token, and returns the sender's name.
+    /// Checks a request that always needs a token, and returns the sender's name and credential.
     async fn check_operator(
         &self,
         peer: SocketAddr,
         uri: &Uri,
         headers: &HeaderMap,
         access: Access,
-    ) -> Result<String, Refusal> {
+    ) -> Result<(String, Credential), Refusal> {
         let mut sender = self.authenticate(peer, headers).await;
         let is_of_user = !matches!(sender, Ok((_, Credential::OfNode)))
             && token_in(headers).is_some_and(|token| token.contains(':'));
-        if is_of_user && access == Access::CurrentToken && !is_stale_backup(uri) {
+        if is_of_user && (access == Access::CurrentToken && !is_stale_backup(uri) || self.is_new()) {
             self.pass_barrier(uri).await?;
             sender = self.authenticate(peer, headers).await;
         }
         let (name, credential) = sender.map_err(|why| Refusal::Unknown(why, NO_TOKEN))?;
         match credential.role(&self.running.node.table()) {
-            Some(Role::Operator) => Ok(name),
+            Some(Role::Operator) => Ok((name, credential)),
             Some(role) => Err(Refusal::Role(name, role)),
             None => Err(Refusal::Unknown(WITHDRAWN.to_owned(), NO_TOKEN)),
         }
@@ -135,61 +139,117 @@ impl Authorizer {
         ))))
     }
 
-    /// Checks a read that needs no token by default. The error is the reason for the audit log, and the text of the response.
-    async fn check_read(
+    /// Whether the node has never caught up, so that its tables may be from any time in the cluster's past. Once it has, it
+    /// publishes its addresses.
+    fn is_new(&self) -> bool {
+        let node = &self.running.node;
+        let phase = node.state().borrow().phase;
+        matches!(phase, Phase::Waiting | Phase::Recovering)
+            && node.table().addresses_of(node.status().node_id).is_none()
+    }
+
+    fn lets_read(&self, credential: &Credential) -> bool {
+        self.running.server.access().lets_read(credential, &self.running.node.table())
+    }
+
+    /// Returns a reader's credential. A command sends all that it has, and its token may be one of another node.
+    async fn identify(
         &self,
         peer: SocketAddr,
-        uri: &Uri,
+        path: &str,
         headers: &HeaderMap,
-    ) -> Result<(), (String, &'static str)> {
-        let path = uri.path_and_query().map_or("", PathAndQuery::as_str);
-        if path.starts_with(routes::API.route.path)
-            && self.host_names.is_foreign(&self.running, headers).await
-        {
-            let refusal = |why| (format!("a foreign host name, and {why}"), FOREIGN_HOST);
-            return self.authenticate(peer, headers).await.map(drop).map_err(refusal);
-        }
-        let table = self.running.node.table();
-        if Access::of(&Method::GET, path) == Access::Open
-            || !self.running.server.access().refuses_unsigned_reads(&table)
-        {
-            return Ok(());
-        }
-        // A command sends all that it has, and its token may be one of another node.
-        let signature = headers.get(http_signature::HEADER);
+    ) -> Result<Credential, String> {
+        let (table, signature) = (self.running.node.table(), headers.get(http_signature::HEADER));
         let signer =
             signature.and_then(|signature| http_signature::verify(path, signature.as_bytes(), &table));
         if let Some(user) = signer {
             self.running.service.audit.note_use(user, &table);
         }
-        if signer.is_some() || self.trust_loopback && is_local(peer, headers) {
-            return Ok(());
+        if self.trust_loopback && is_local(peer, headers) {
+            return Ok(Credential::OfNode);
+        }
+        if let Some(user) = signer {
+            return Ok(user.into());
         }
         let signed = if signature.is_some() { "a wrong user or signature" } else { "no signature" };
-        self.authenticate(peer, headers)
-            .await
-            .map(drop)
-            .map_err(|why| (format!("{signed}, and {why}"), NO_USER))
+        let sender = self.authenticate(peer, headers).await;
+        sender.map(|(_, credential)| credential).map_err(|why| format!("{signed}, and {why}"))
+    }
+
+    /// Checks a read that needs no token by default.
+    async fn check_read(
+        &self,
+        peer: SocketAddr,
+        uri: &Uri,
+        headers: &HeaderMap,
+        access: Access,
+    ) -> Result<Credential, Refusal> {
+        let path = uri.path_and_query().map_or("", PathAndQuery::as_str);
+        let is_foreign = path.starts_with(routes::API.route.path)
+            && self.host_names.is_foreign(&self.running, headers).await;
+        let credential = if is_foreign {
+            let refusal = |why| Refusal::Unknown(format!("a foreign host name, and {why}"), FOREIGN_HOST);
+            self.authenticate(peer, headers).await.map_err(refusal)?.1
+        } else if access == Access::Open {
+            Credential::None
+        } else if access == Access::Reader && !self.lets_read(&Credential::None) {
+            self.identify(peer, path, headers).await.map_err(|why| Refusal::Unknown(why, NO_USER))?
+        } else {
+            let found = timeout(OPTIONAL_TOKEN_TIMEOUT, self.identify(peer, path, headers)).await;
+            found.ok().and_then(Result::ok).unwrap_or(Credential::None)
+        };
+        if access == Access::Reader && credential != Credential::OfNode && self.is_new() {
+            let why =
+                "this node is new, and has not caught up with a cluster yet; ask another node".to_owned();
+            return Err(Refusal::Unsure(ApiError::refused(StatusCode::SERVICE_UNAVAILABLE, why)));
+        }
+        Ok(credential)
+    }
+
+    /// Serves a read. A handler may wait for later tables than those that have admitted it, so these judge it again.
+    async fn read(
+        self: &Arc<Self>,
+        peer: SocketAddr,
+        access: Access,
+        mut request: Request,
+        next: Next,
+    ) -> Result<Response, Refusal> {
+        let credential = self.check_read(peer, request.uri(), request.headers(), access).await?;
+        request.extensions_mut().insert(credential.clone());
+        let response = if request.uri().path() == routes::WATCH.route.path {
+            Arc::clone(self).watch_while_allowed(peer, credential.clone(), request, next).await
+        } else {
+            next.run(request).await
+        };
+        if access == Access::Reader && !self.lets_read(&credential) {
+            return Err(Refusal::Unknown(WITHDRAWN.to_owned(), NO_USER));
+        }
+        Ok(response)
     }
 
     /// Serves a watch until its request would be refused: the first user may be added, or its own user or token deleted.
-    async fn serve_while_allowed(
+    async fn watch_while_allowed(
         self: Arc<Self>,
         peer: SocketAddr,
+        credential: Credential,
         request: Request,
         next: Next,
     ) -> Response {
-        let (uri, headers) = (request.uri().clone(), request.headers().clone());
+        let (uri, headers, checker) = (request.uri().clone(), request.headers().clone(), Arc::clone(&self));
         let refused = async move {
-            while self.check_read(peer, &uri, &headers).await.is_ok() {
+            while checker.check_read(peer, &uri, &headers, Access::Reader).await.is_ok() {
                 sleep(WATCH_CHECK_INTERVAL).await;
             }
         };
-        next.run(request).await.map(|body| Body::from_stream(body.into_data_stream().take_until(refused)))
+        // A node that catches up applies the withdrawal and all that follows within one interval.
+        let is_allowed = move |_: &_| ready(self.lets_read(&credential));
+        next.run(request)
+            .await
+            .map(|body| Body::from_stream(body.into_data_stream().take_while(is_allowed).take_until(refused)))
     }
 
     /// Records the refusal. `audited` takes the sender's name.
-    fn refuse(&self, audited: impl Fn(&str) -> AuditedRequest, refusal: Refusal) -> Response {
+    fn refuse(&self, audited: impl FnOnce(&str) -> AuditedRequest, refusal: Refusal) -> Response {
         let (name, why, response) = match refusal {
             Refusal::Unknown(why, text) => {
                 let challenge = [(header::WWW_AUTHENTICATE, "Bearer")];
@@ -237,33 +297,30 @@ pub(super) async fn check(
     mut request: Request,
     next: Next,
 ) -> Response {
-    let (method, path) = (request.method(), request.uri().path());
-    let audited = |name: &str| AuditedRequest::new(name, peer.to_string().into(), method.as_str(), path);
-    let access = Access::of(method, path);
+    let (method, uri) = (request.method().clone(), request.uri().clone());
+    let audited =
+        |name: &str| AuditedRequest::new(name, peer.to_string().into(), method.as_str(), uri.path());
+    let access = Access::of(&method, uri.path());
     if !access.needs_token() {
-        return match authorizer.check_read(peer, request.uri(), request.headers()).await {
-            Ok(()) if path == routes::WATCH.route.path => {
-                authorizer.serve_while_allowed(peer, request, next).await
-            }
-            Ok(()) => next.run(request).await,
-            Err((why, text)) => authorizer.refuse(audited, Refusal::Unknown(why, text)),
-        };
+        let served = authorizer.read(peer, access, request, next).await;
+        return served.unwrap_or_else(|refusal| authorizer.refuse(audited, refusal));
     }
-    let name = match authorizer.check_operator(peer, request.uri(), request.headers(), access).await {
-        Ok(name) => name,
+    let (name, credential) = match authorizer.check_operator(peer, &uri, request.headers(), access).await {
+        Ok(sender) => sender,
         Err(refusal) => return authorizer.refuse(audited, refusal),
     };
     let audited = audited(&name);
     request.extensions_mut().insert(Operator(format!("{name}@{peer}").into()));
+    request.extensions_mut().insert(credential.clone());
     // Spawned, so that a sender cannot avoid the audit record by disconnecting.
     let answered = spawn(async move {
         let response = next.run(request).await;
-        authorizer.running.service.audit.record(
-            audited,
-            Verdict::Allowed,
-            response.status().as_u16().into(),
-            "",
-        );
+        if method == Method::GET && credential.role(&authorizer.running.node.table()) != Some(Role::Operator)
+        {
+            return authorizer.refuse(|_| audited, Refusal::Unknown(WITHDRAWN.to_owned(), NO_TOKEN));
+        }
+        let status = response.status().as_u16().into();
+        authorizer.running.service.audit.record(audited, Verdict::Allowed, status, "");
         response
     });
     answered.await.unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())

@@ -7,9 +7,10 @@ use super::{member_lookups, replies};
 use crate::api::{MemberAnswer, routes};
 use crate::namesrv::handlers::NodeSettings;
 use crate::node::RunningNode;
-use axum::Router;
+use crate::security::access::Credential;
 use axum::extract::{Query, State};
 use axum::response::Response;
+use axum::{Extension, Router};
 use raft::Node;
 use raft::util::join_all;
 use serde::Serialize;
@@ -27,7 +28,9 @@ pub(super) fn router(running: RunningNode, own: NodeSettings) -> Router {
         read_local(running.node.clone(), move |_| lookup.answer(&running))
     };
     Router::new()
-        .serve(&routes::REQUESTS, |State(running), Query(query)| all(running, Lookup::Requests(query)))
+        .serve(&routes::REQUESTS, |State(running), Extension(caller), Query(query)| {
+            all(running, Lookup::Requests(query), caller)
+        })
         .serve(&routes::CHANGES, |State(running): State<RunningNode>, Query(query)| {
             read_local(running.node, move |table| lists::changes(table, &query))
         })
@@ -41,8 +44,12 @@ pub(super) fn router(running: RunningNode, own: NodeSettings) -> Router {
             })
         })
         .serve(&routes::ROUTE, move |State(running), Query(query)| one(running, Lookup::Route(query)))
-        .serve(&routes::CLUSTER_TOPICS, |State(running), Query(query)| all(running, Lookup::Topics(query)))
-        .serve(&routes::CLUSTER_ROUTE, |State(running), Query(query)| all(running, Lookup::Route(query)))
+        .serve(&routes::CLUSTER_TOPICS, |State(running), Extension(caller), Query(query)| {
+            all(running, Lookup::Topics(query), caller)
+        })
+        .serve(&routes::CLUSTER_ROUTE, |State(running), Extension(caller), Query(query)| {
+            all(running, Lookup::Route(query), caller)
+        })
         .serve(&routes::SETTINGS, move |State(running): State<RunningNode>| {
             read_local(running.node, move |table| super::settings::list(table, &own))
         })
@@ -58,14 +65,15 @@ async fn read_local<T: Serialize>(
 }
 
 /// Queries all members concurrently.
-async fn all(running: RunningNode, lookup: Lookup) -> Response {
-    let answers = ask_all(&running, &lookup, Instant::now() + RESPONSE_TIMEOUT).await;
+async fn all(running: RunningNode, lookup: Lookup, caller: Credential) -> Response {
+    let answers = ask_all(&running, &lookup, &caller, Instant::now() + RESPONSE_TIMEOUT).await;
     replies::json(|| answers).await
 }
 
 pub(super) async fn ask_all(
     running: &RunningNode,
     lookup: &Lookup,
+    caller: &Credential,
     deadline: Instant,
 ) -> Vec<MemberAnswer<Value>> {
     let status = running.node.status();
@@ -74,7 +82,7 @@ pub(super) async fn ask_all(
         let answer = if id == status.node_id {
             member_lookups::look_up_here(running, lookup.clone()).await
         } else {
-            member_lookups::look_up(running, id, lookup, deadline).await
+            member_lookups::look_up(running, id, (lookup, caller), deadline).await
         };
         match answer {
             Ok(answer) => MemberAnswer { id, answer: Some(answer), code: None, error: None },

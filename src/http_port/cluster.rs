@@ -1,13 +1,14 @@
 //! The endpoints for the cluster view and for acknowledging alerts.
 
 use super::authorize::Operator;
-use super::browse;
 use super::error::ApiError;
 use super::lists::Lookup;
+use super::{browse, names};
 use crate::api::{AcknowledgeRequest, ClusterQuery, ClusterView, NodeView};
 use crate::limits::ACKNOWLEDGED_DAYS_MAX;
 use crate::node::RunningNode;
 use crate::node::acknowledgments::{self, Acknowledgments, COVERED_GROUPS_MAX};
+use crate::security::access::Credential;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
@@ -31,10 +32,15 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_millis(2500);
 /// Queries all members concurrently. Works without a leader.
 pub(super) async fn show(
     State(running): State<RunningNode>,
+    Extension(caller): Extension<Credential>,
     Query(query): Query<ClusterQuery>,
 ) -> Json<ClusterView> {
     let within = Duration::from_millis(query.timeout_ms.unwrap_or(ClusterQuery::TIMEOUT_MS));
-    Json(collect_statuses(&running, query.hash, within.min(RESPONSE_TIMEOUT_MAX)).await)
+    let mut nodes = collect_statuses(&running, query.hash, within.min(RESPONSE_TIMEOUT_MAX)).await.nodes;
+    for status in nodes.iter_mut().filter_map(|node| node.status.as_mut()) {
+        names::withhold_in_status(&running, &caller, status);
+    }
+    Json(ClusterView::new(nodes, Vec::new()))
 }
 
 pub(super) async fn collect_statuses(
@@ -86,7 +92,9 @@ async fn changes(running: &RunningNode, key: &str, until_unix_ms: Option<u64>) -
     let mut covered = BTreeSet::new();
     if until_unix_ms.is_some() && AlertCode::from(key.to_owned()).subject() == AlertSubject::Groups {
         let lookup = Lookup::TroubledGroups(key.to_owned());
-        let replies = browse::ask_all(running, &lookup, Instant::now() + GROUPS_TIMEOUT).await;
+        // This node has just confirmed the operator, who does not get to see the replies.
+        let replies =
+            browse::ask_all(running, &lookup, &Credential::OfNode, Instant::now() + GROUPS_TIMEOUT).await;
         let groups = replies.iter().filter_map(|reply| reply.answer.as_ref()?.as_array()).flatten();
         covered.extend(groups.filter_map(|group| Some(acknowledgments::entry(key, group.as_str()?))));
     }

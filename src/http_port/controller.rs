@@ -2,12 +2,13 @@
 
 use super::authorize::Operator;
 use super::error::ApiError;
-use super::replies;
+use super::{names, replies};
 use crate::api::{
     ControllerView, ElectRequest, GroupResult, ImportRequest, MaintenanceAction, MaintenanceRequest,
 };
 use crate::controller::{Caller, Error, Maintained, Manner, MissingTopics, Order, StatusQuery};
 use crate::node::RunningNode;
+use crate::security::access::Credential;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -23,12 +24,15 @@ const TIMEOUT: Duration = Duration::from_millis(2500);
 
 pub(super) async fn show(
     State(running): State<RunningNode>,
+    Extension(credential): Extension<Credential>,
     Query(query): Query<StatusQuery>,
 ) -> Result<Response, ApiError> {
     if !running.node.table().settings().enables_controller() && running.node.is_current() {
         return Ok(Json(ControllerView { enabled: false, groups: Vec::new() }).into_response());
     }
-    let groups = running.service.controller.status(&query, Instant::now() + TIMEOUT).await.map_err(failed)?;
+    let mut groups =
+        running.service.controller.status(&query, Instant::now() + TIMEOUT).await.map_err(failed)?;
+    names::withhold_in_groups(&running, &credential, &mut groups);
     Ok(replies::json(|| ControllerView { enabled: true, groups }).await)
 }
 

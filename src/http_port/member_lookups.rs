@@ -3,10 +3,41 @@
 use super::lists::Lookup;
 use crate::node::RunningNode;
 use crate::peer_messages::SLOW_QUERY_CHANNEL;
+use crate::security::access::Credential;
 use bytes::Bytes;
 use raft::NodeId;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use storage::RouteInfo;
+use storage::cluster_version::Feature;
+use storage::user::Role;
 use tokio::time::Instant;
+
+/// A lookup, and whom it is for. Below cluster version 11 a node sends only the lookup, since 0.3.0 refuses this.
+#[derive(Serialize, Deserialize)]
+struct Relayed {
+    lookup: Lookup,
+    caller: Credential,
+    /// That of the tables which have admitted the caller.
+    revision: u64,
+}
+
+impl Relayed {
+    /// The later tables decide: a member that lags has not heard of a new user.
+    fn is_admitted(&self, running: &RunningNode, table: &RouteInfo) -> bool {
+        let is_admitted_here = match self.lookup {
+            Lookup::Topics(_) | Lookup::Route(_) => running.server.access().lets_read(&self.caller, table),
+            Lookup::Requests(_) | Lookup::TroubledGroups(_) | Lookup::SecretUses {} => {
+                self.caller.role(table) == Some(Role::Operator)
+            }
+        };
+        is_admitted_here || self.revision >= revision_of(table)
+    }
+}
+
+fn revision_of(table: &RouteInfo) -> u64 {
+    table.revision().map_or(0, |id| id.index)
+}
 
 /// Why a member's part of a response is missing.
 pub(super) struct LookupError {
@@ -25,20 +56,36 @@ impl LookupError {
 pub(super) async fn look_up(
     running: &RunningNode,
     id: NodeId,
-    lookup: &Lookup,
+    (lookup, caller): (&Lookup, &Credential),
     deadline: Instant,
 ) -> Result<Value, LookupError> {
-    let question = serde_json::to_vec(lookup).map_err(LookupError::unavailable)?;
+    let table = running.node.table();
+    let question = if table.cluster_version().has(Feature::RelayedCallers) {
+        serde_json::to_vec(&Relayed {
+            lookup: lookup.clone(),
+            caller: caller.clone(),
+            revision: revision_of(&table),
+        })
+    } else {
+        serde_json::to_vec(lookup)
+    };
+    drop(table);
+    let question = question.map_err(LookupError::unavailable)?;
     let answer = running.node.message(id, SLOW_QUERY_CHANNEL, question.into(), deadline).await;
     parse_answer(&answer.map_err(|error| LookupError::unavailable(error.reason))?)
 }
 
-/// An older build sends an empty answer to a query that it cannot parse.
+/// An older build sends an empty answer to a query that it cannot parse. A member that refuses the caller sends null.
 fn parse_answer(answer: &[u8]) -> Result<Value, LookupError> {
-    serde_json::from_slice(answer).map_err(|_| LookupError {
-        code: "unsupported",
-        message: "it is stopping, or runs an older build".to_owned(),
-    })
+    let (code, message) = match serde_json::from_slice(answer) {
+        Ok(Value::Null) => (
+            "refused",
+            "it has later users or access settings than this node, and does not admit the caller; ask it directly",
+        ),
+        Ok(answer) => return Ok(answer),
+        Err(_) => ("unsupported", "it is stopping, or runs an older build"),
+    };
+    Err(LookupError { code, message: message.to_owned() })
 }
 
 /// Executes a lookup on this node.
@@ -50,8 +97,16 @@ pub(super) async fn look_up_here(running: &RunningNode, lookup: Lookup) -> Resul
 
 /// Answers another member's lookup. Returns `None` if this build does not understand it.
 pub(crate) async fn answer_lookup(running: RunningNode, message: Bytes) -> Option<Vec<u8>> {
-    let lookup = serde_json::from_slice(&message).ok()?;
-    serde_json::to_vec(&look_up_here(&running, lookup).await.ok()?).ok()
+    let relayed = serde_json::from_slice(&message).ok().or_else(|| {
+        // From version 11 on, only a node that lags behind the rise names no caller.
+        let is_vouched_for = !running.node.table().cluster_version().has(Feature::RelayedCallers);
+        let caller = if is_vouched_for { Credential::OfNode } else { Credential::None };
+        Some(Relayed { lookup: serde_json::from_slice(&message).ok()?, caller, revision: 0 })
+    })?;
+    let answer = look_up_here(&running, relayed.lookup.clone()).await.ok()?;
+    // Afterward, so that no later tables have answered than those that judge.
+    let is_admitted = relayed.is_admitted(&running, &running.node.table());
+    serde_json::to_vec(&is_admitted.then_some(answer)).ok()
 }
 
 #[cfg(test)]

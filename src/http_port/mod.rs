@@ -3,6 +3,7 @@
 //!
 //! - [`server`] accepts connections, limited by [`slots`].
 //! - [`authorize`] checks tokens and [`host_names`], and [`routes`] handles the requests of [the API](crate::api).
+//! - [`names`] keeps topics out of the routes that are open to everyone.
 //! - [`replies`] bounds the memory of large responses.
 //! - [`page`] is the web page, which reads from [`browse`].
 //! - [`watch`] streams changes.
@@ -25,6 +26,7 @@ mod lists;
 mod member_lookups;
 pub(crate) mod membership;
 mod metrics;
+mod names;
 mod page;
 mod replies;
 mod retirement;

@@ -3,16 +3,16 @@
 use super::metrics::{self, NodeMetrics};
 use super::replies;
 use super::serve::Serve;
-use super::{address_server, cluster, controller, drain, fleet, membership, users};
+use super::{address_server, cluster, controller, drain, fleet, membership, names, users};
 use crate::api::{Freshness, HashQuery, HistoryQuery, HistoryView, MarkedHistory, openapi, routes};
 use crate::namesrv::health::SAMPLE_TOPICS;
 use crate::node::RunningNode;
 use crate::node::status::Readiness;
-use axum::Json;
-use axum::Router;
+use crate::security::access::Credential;
 use axum::extract::{FromRef, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json, Router};
 use raft::util::on_thread;
 
 /// State shared by the handlers.
@@ -101,8 +101,14 @@ async fn metrics(State(port): State<HttpPort>) -> Response {
     }
 }
 
-async fn status(State(running): State<RunningNode>, Query(query): Query<HashQuery>) -> Response {
-    Json(running.status(query.hash).await).into_response()
+async fn status(
+    State(running): State<RunningNode>,
+    Extension(caller): Extension<Credential>,
+    Query(query): Query<HashQuery>,
+) -> Response {
+    let mut status = running.status(query.hash).await;
+    names::withhold_in_status(&running, &caller, &mut status);
+    Json(status).into_response()
 }
 
 async fn history(State(running): State<RunningNode>, Query(query): Query<HistoryQuery>) -> Response {

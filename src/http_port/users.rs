@@ -6,7 +6,7 @@ use super::error::ApiError;
 use super::lists::Lookup;
 use crate::api::{Freshness, UserChangeRequest, UserView};
 use crate::node::RunningNode;
-use crate::security::access::AclMode;
+use crate::security::access::{AclMode, Credential};
 use crate::security::credentials::secrets::SecretFile;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
@@ -26,10 +26,11 @@ const USES_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) async fn list(
     State(running): State<RunningNode>,
+    Extension(caller): Extension<Credential>,
     Query(freshness): Query<Freshness>,
 ) -> Result<Json<Vec<UserView>>, ApiError> {
     let Json(mut users) = views(&*freshness.table(&running).await?);
-    let answers = ask_all(&running, &Lookup::SecretUses {}, Instant::now() + USES_TIMEOUT).await;
+    let answers = ask_all(&running, &Lookup::SecretUses {}, &caller, Instant::now() + USES_TIMEOUT).await;
     let uses: Vec<BTreeMap<String, Vec<Option<u64>>>> =
         answers.into_iter().filter_map(|member| serde_json::from_value(member.answer?).ok()).collect();
     for user in &mut users {

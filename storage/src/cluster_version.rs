@@ -37,8 +37,10 @@ impl ClusterVersion {
     pub const NINTH: Self = Self(9);
     /// Adds the access settings, what each member's settings say, the role `operator`, and each rise to the history.
     pub const TENTH: Self = Self(10);
+    /// Adds the caller to the queries that a node relays, and the edits of settings that each member has missed.
+    pub const ELEVENTH: Self = Self(11);
     /// The highest version that this build supports.
-    pub const KNOWN: Self = Self::TENTH;
+    pub const KNOWN: Self = Self::ELEVENTH;
     /// The lowest version at which this build serves. It reads the data of all earlier ones, and raises their version
     /// first. It refuses peers that know less, so that raise needs no member's consent.
     pub const OLDEST_SERVED: Self = Self::NINTH;
@@ -98,6 +100,8 @@ pub enum Feature {
     OnePolicy,
     /// The history's record of a drain has its reason.
     DrainReasons,
+    /// A query that a node relays to the other members says whom it is for.
+    RelayedCallers,
 }
 
 impl Feature {
@@ -111,6 +115,7 @@ impl Feature {
             }
             Self::ClosedPorts | Self::UnlistedMappings => ClusterVersion::NINTH,
             Self::OnePolicy | Self::DrainReasons => ClusterVersion::TENTH,
+            Self::RelayedCallers => ClusterVersion::ELEVENTH,
         }
     }
 }

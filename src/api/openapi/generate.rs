@@ -25,6 +25,10 @@ impl Document {
         if access.needs_token() {
             operation["security"] = json!([{"token": []}]);
             errors.extend([("401", "Unauthorized"), ("403", "Forbidden")]);
+        } else if *access != Access::Open {
+            // The empty choice says that credentials are optional.
+            operation["security"] = json!([{"token": []}, {"signature": []}, {}]);
+            errors.extend((*access == Access::Reader).then_some(("401", "Unauthorized")));
         }
         if method == Method::POST {
             operation["requestBody"] =

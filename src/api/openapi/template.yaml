@@ -12,8 +12,8 @@ info:
     accepts HEAD.
 
     With `aclMode=enforce` and no `aclOpenReads`, every route under `/api/v1/` but `status`, `cluster`,
-    `controller` and `openapi.json` answers 401 without a token or a user's signature. On a loopback port, so does every
-    route of `/api/v1` under a foreign host name without a token.
+    `controller` and `openapi.json` answers 401 without a token or a user's signature, and those three name no topics. On a
+    loopback port, every route of `/api/v1` answers 401 under a foreign host name without a token.
 
     Errors are one line of plain text, whose wording may change. An unknown path (404) or a wrong method (405)
     returns a `RoutingError` instead. Both are checked after the token, which all methods but GET, HEAD and OPTIONS need.
@@ -433,8 +433,15 @@ components:
       type: http
       scheme: bearer
       description: >-
-        A user's `NAME:SECRET`, or a token from `raft-namesrv token`. An operation that lists this scheme needs the role
-        `operator`. With `httpTrustLoopback=true`, programs on the node's host need none.
+        A user's `NAME:SECRET`, or a token from `raft-namesrv token`. An operation that lists only this scheme needs the
+        role `operator`. With `httpTrustLoopback=true`, programs on the node's host need none.
+    signature:
+      type: apiKey
+      in: header
+      name: x-signature
+      description: >-
+        For reads, in place of a token: `ACCESS_KEY:MAC`. `MAC` is the Base64 of the HMAC-SHA-256 of the path with its query,
+        under the user's secret.
 
   headers:
     Stale:
@@ -504,8 +511,8 @@ components:
         id: {type: integer, description: "The node's ID"}
         code:
           type: string
-          x-extensible-enum: [unavailable, unsupported]
-          description: "`unsupported` if the member responded without a result, as an older or a stopping node does"
+          x-extensible-enum: [unavailable, unsupported, refused]
+          description: "`unsupported` if the member responded without a result, as an older or a stopping node does. `refused` if it\nhas later users or access settings, which do not admit the caller."
         error: {type: string, description: "Why the member did not answer"}
 
     Page:

@@ -8,6 +8,7 @@ mod prepare_stop;
 use super::{Failure, http, output, output::Format, target::Target};
 use crate::api::routes;
 use crate::controller::{GroupStatus, HiddenTopic, StatusQuery};
+use crate::util::phrases::counted;
 use crate::util::phrases::seconds;
 use maintenance::{Options, Replica};
 use std::time::Duration;
@@ -117,7 +118,14 @@ async fn status(name: Option<&str>, target: &Target) -> Result<(), Failure> {
         if let Some(problem) = &group.problem {
             output::line(&format!("{}: {}", group.broker, problem.text))?;
         }
-        for line in HiddenTopic::lines(group.hidden_topics.iter(), group.hidden_topic_count) {
+        let lines = match group.hidden_topic_count {
+            count @ 1.. if group.hidden_topics.is_empty() => vec![format!(
+                "the new master lacks {}; with a user's credentials, this command shows which",
+                counted(count, "topic")
+            )],
+            count => HiddenTopic::lines(group.hidden_topics.iter(), count),
+        };
+        for line in lines {
             output::line(&format!("{}: {line}", group.broker))?;
         }
         for uncopied in &group.uncopied_topics {

@@ -9,6 +9,7 @@ use crate::controller::decisions::rules::Refusal;
 use crate::controller::decisions::uncopied_topics::UncopiedTopics;
 use crate::liveness::Survey;
 use crate::util::advice::shell_word;
+use crate::util::phrases::counted;
 use raft::{Alert, AlertKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -61,6 +62,7 @@ pub(crate) struct Summary {
     with_hidden_topics: Vec<Name>,
     /// The first few of their topics.
     hidden_topics: Vec<HiddenTopic>,
+    hidden_topic_count: usize,
     is_off: bool,
     /// The broker names and addresses of refused plain masters.
     pub(in crate::controller) plain: Vec<(Name, Name)>,
@@ -128,6 +130,7 @@ impl Troubles {
             groups_where(&|name, group| group.master.is_some() && self.hidden.of(name).next().is_some());
         Summary {
             hidden_topics: with_hidden_topics.iter().flat_map(hidden).take(ALERT_NAMES_MAX).collect(),
+            hidden_topic_count: with_hidden_topics.iter().map(|name| self.hidden.count(name)).sum(),
             with_hidden_topics,
             groups: table.controlled_groups().count(),
             without_master: groups_where(&|name, group| {
@@ -210,6 +213,11 @@ impl Summary {
         let mut commands: Vec<_> =
             self.hidden_topics.iter().map(|hidden| format!("`{}`", hidden.command)).collect();
         commands.dedup();
+        let hidden = format!(
+            "the new master lacks topics or queues, so the messages of {} cannot be read",
+            counted(self.hidden_topic_count, "topic")
+        );
+        // The HTTP port cuts the text before this, for a caller who may not see topics.
         let hidden_advice = format!(
             "Run {}. {UNKNOWN_OPTIONS}. `raft-namesrv controller status --json` lists all",
             commands.join(", ")
@@ -224,7 +232,7 @@ impl Summary {
             ("an unclean election in the last hour may have lost messages", "See `raft-namesrv why NAME`"),
             suspended,
             ("the controller refuses brokers", &refused_advice),
-            ("the new master lacks topics or queues, so their messages cannot be read", &hidden_advice),
+            (&hidden, &hidden_advice),
         ];
         let raised = self.troubled().zip(texts).filter(|((_, brokers), _)| !brokers.is_empty());
         let alert = |((key, brokers), (what, advice)): ((AlertKey, &Vec<Name>), _)| {

@@ -49,7 +49,8 @@ pub(crate) struct GroupStatus {
     /// Why the group has no master or no failover.
     pub(crate) problem: Option<Problem>,
     pub(crate) maintenance: Vec<Maintenance>,
-    /// Topics that the master lacks, or has fewer queues of, since an election in the last hour.
+    /// Topics that the master lacks, or has fewer queues of, since an election in the last hour. Empty for a caller who
+    /// may not read topics.
     pub(crate) hidden_topics: Vec<HiddenTopic>,
     /// The number of hidden topics, listed or not.
     pub(crate) hidden_topic_count: usize,

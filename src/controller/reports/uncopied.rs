@@ -14,7 +14,7 @@ pub(in crate::controller) const REPAIR_COPYING: &str = "Check that it reaches th
 pub(crate) struct Uncopied {
     /// The replica ID.
     pub(crate) id: i64,
-    /// The first few, or all.
+    /// The first few, or all. Empty for a caller who may not read topics.
     pub(crate) topics: Vec<Name>,
     /// The number of these topics, listed or not.
     pub(crate) count: usize,
@@ -29,12 +29,15 @@ impl Uncopied {
 impl fmt::Display for Uncopied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let &Self { id, ref topics, count } = self;
+        let names = match &topics[..] {
+            [] => "a user's credentials show which".to_owned(),
+            _ => first_of(&Vec::from_iter(topics.iter().take(NAMED_MAX)), count),
+        };
         write!(
             f,
-            "replica {id} is in sync, but has lacked {} of its master for two minutes ({}), so a failover to it would hide \
+            "replica {id} is in sync, but has lacked {} of its master for two minutes ({names}), so a failover to it would hide \
              their messages. {REPAIR_COPYING}",
             counted(count, "topic"),
-            first_of(&Vec::from_iter(topics.iter().take(NAMED_MAX)), count)
         )
     }
 }

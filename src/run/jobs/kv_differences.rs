@@ -217,6 +217,7 @@ impl<'a> Watch<'a> {
         if let more @ 1.. = self.differences.len() - names.len() {
             names.push(format!("{more} more"));
         }
+        // The HTTP port cuts the text before the entries, for a caller who may not see them.
         format!(
             "Java's KV file {} on node {} differs from the cluster, whose entries are served. Correct those that are \
              wrong with `raft-namesrv kv put` or `kv delete`, then move the file away. The entries: {}",

@@ -141,6 +141,11 @@ impl AccessRules {
         verdict_on_strangers(&policy, table) == Verdict::Refused && !policy.open_reads
     }
 
+    /// Whether `table` lets the sender of an HTTP request read it.
+    pub(crate) fn lets_read(&self, credential: &Credential, table: &RouteInfo) -> bool {
+        !self.refuses_unsigned_reads(table) || credential.role(table).is_some()
+    }
+
     /// Whether a new connection is presumed to have write access before it has sent anything.
     pub(crate) fn expects_writes(&self, peer: IpAddr, known: &KnownWriters, table: &RouteInfo) -> bool {
         let policy = self.policy(table);

@@ -3,7 +3,10 @@
 use super::{LONG_TIMEOUT, NAME, broker, node, status, until_master};
 use crate::client::wait_before_closing;
 use crate::compatibility::http;
+use crate::operator::{until_exits, until_prints};
 use crate::process::{run, stdout_of, until};
+use crate::security::Files;
+use std::io::Write;
 use std::time::Instant;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -40,5 +43,45 @@ async fn reports_stay_short_and_json_has_every_command() {
     for report in [text, alerts, log] {
         assert!((1..=15).contains(&report.matches("mqadmin updateTopic").count()), "{report}");
         assert!(report.contains("+message.type=FIFO"), "{report}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn caller_who_may_not_read_topics_gets_their_count() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let [master, _slave] = broker::group(&[node.address], NAME, LONG_TIMEOUT).await;
+    master.update(|me| me.topics = &[("payroll-1", 2), ("payroll-2", 2), ("payroll-3", 2)]).await;
+    let sent = Instant::now();
+    master.done(&master.identity().register_topics(1)).await;
+    tokio::time::sleep(wait_before_closing(sent)).await;
+    master.kill().await;
+    until_master(&node, Some(2)).await;
+    // The node trusts loopback, unless a proxy has passed the request on.
+    let by_stranger = |path: &str| {
+        let mut stream = std::net::TcpStream::connect(node.http()).unwrap();
+        write!(stream, "GET /api/v1/{path} HTTP/1.0\r\nHost: localhost\r\nVia: proxy\r\n\r\n").unwrap();
+        std::io::read_to_string(stream).unwrap()
+    };
+    let paths = ["status", "cluster", "controller", "controller?allTopics=true"];
+    until("an open cluster names them", || paths.iter().all(|path| by_stranger(path).contains("payroll-3")));
+
+    let at = format!("--http {}", node.http());
+    let token = until_exits(0, &format!("users put viewer --role client {at}"));
+    until_exits(0, &format!("settings set aclMode enforce {at}"));
+    for path in paths {
+        let shown = by_stranger(path);
+        let has_count = shown.contains("3 topics") || shown.contains(r#""hiddenTopicCount":3"#);
+        assert!(has_count && !shown.contains("payroll"), "{shown}");
+    }
+
+    let node = node.stop().start_once_with(&["-DhttpTrustLoopback=false"]);
+    let (files, at) = (Files(dir.path()), format!("--http {}", node.http()));
+    until_prints(0, &format!("controller status {at}"), "the new master lacks 3 topics");
+    let secret = files.write("secret", token.trim_start_matches("viewer:"));
+    let token = files.write("token", &token);
+    for by in [format!("--token-file {token}"), format!("--access-key viewer --secret-key-file {secret}")] {
+        until_prints(0, &format!("controller status {at} {by}"), "payroll-3");
+        until_prints(5, &format!("alerts {at} {by}"), "payroll-3");
     }
 }

@@ -280,7 +280,7 @@ fn version_is_held_until_the_line_goes_and_a_late_line_only_warns() {
     assert_eq!(status(&node)["clusterVersion"], 9);
 
     let node = restart(node, "");
-    shows(&node, "why --section cluster", "the cluster version rose to 10");
+    shows(&node, "why --section cluster", "the cluster version rose to 11");
     let node = restart(node, "clusterVersionMax=9");
     assert!(node.startup_log.iter().any(|line| line.contains("clusterVersionMax=9 has no effect")));
     shows(&node, "status", "clusterVersionMax=9 at node 1 has no effect");

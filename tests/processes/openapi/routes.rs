@@ -30,16 +30,20 @@ fn document_has_exactly_the_served_routes() {
 
 #[test]
 fn document_says_which_routes_need_a_token() {
-    let (node, mut api, _dir) = start(&["-DhttpTrustLoopback=false"]);
-    assert_eq!(api.document.at("/components/securitySchemes/token/scheme"), "bearer");
-    for operation in api.operations() {
-        let described = api.document.at(&pointer_of(&operation));
-        let needs_token = described["security"][0].get("token").is_some();
-        assert_eq!(described["responses"].get("401").is_some(), needs_token, "{operation}");
-        if needs_token {
-            api.expect(401, &node, &operation, &Value::Null);
-        } else {
-            assert_ne!(send(&node, &request_for(&operation)).status, 401, "{operation}");
+    for is_enforcing in [false, true] {
+        let mode = if is_enforcing { "-DaclMode=enforce" } else { "-DaclMode=warn" };
+        let (node, mut api, _dir) = start(&["-DhttpTrustLoopback=false", mode]);
+        assert_eq!(api.document.at("/components/securitySchemes/token/scheme"), "bearer");
+        for operation in api.operations() {
+            let described = api.document.at(&pointer_of(&operation));
+            let takes_token = described["security"][0].get("token").is_some();
+            let can_refuse = described["responses"].get("401").is_some();
+            assert!(takes_token || !can_refuse, "{operation}");
+            if can_refuse && (is_enforcing || described["security"].get(1).is_none()) {
+                api.expect(401, &node, &operation, &Value::Null);
+            } else {
+                assert_ne!(send(&node, &request_for(&operation)).status, 401, "{operation}");
+            }
         }
     }
 }

@@ -1,10 +1,13 @@
 //! What the cluster has withdrawn, a node that lacks that change does not grant.
 
 use super::operators::{UNTRUSTING, all_routes, first_token, status_with};
-use super::{Files, words};
+use super::{Files, connect, signed, words};
+use crate::client::registration;
 use crate::cluster::partitions::{behind_proxies, partition};
 use crate::operator::until_exits;
-use crate::process::{SLOW_ELECTIONS, failure_of, leader, stdout_of, until};
+use crate::process::{Node, SLOW_ELECTIONS, failure_of, leader, status, stdout_of, until};
+use crate::tcp_proxy::State;
+use std::io::Write;
 
 #[test]
 fn withdrawn_operator_changes_nothing_through_a_node_that_lags() {
@@ -61,4 +64,84 @@ fn withdrawn_operator_changes_nothing_through_a_node_that_lags() {
                 == [401, 401, 403]
         });
     }
+}
+
+/// Returns each member's part of a relayed read: whether it has an answer, and its code.
+fn relayed(node: &Node, path: &str, token: &str) -> Vec<(bool, Option<String>)> {
+    let mut stream = std::net::TcpStream::connect(node.http()).unwrap();
+    let header = if token.is_empty() { String::new() } else { format!("Authorization: Bearer {token}\r\n") };
+    write!(stream, "GET /api/v1/{path} HTTP/1.0\r\nHost: localhost\r\n{header}\r\n").unwrap();
+    let response = std::io::read_to_string(stream).unwrap();
+    let parts: Vec<serde_json::Value> =
+        serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).expect(&response);
+    parts
+        .iter()
+        .map(|part| (part.get("answer").is_some(), part["code"].as_str().map(str::to_owned)))
+        .collect()
+}
+
+#[test]
+fn members_judge_the_caller_of_a_node_that_lags() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let (nodes, proxies) = behind_proxies(dir.path(), &[&[UNTRUSTING], crate::process::STABLE].concat());
+    let (current, behind) = (&nodes[leader(&nodes)], (leader(&nodes) + 1) % 3);
+    let (lagging, by_first) =
+        (&nodes[behind], format!("--http {} {}", current.http(), first_token(files, current)));
+    let put = |name: &str| {
+        let file = files.write("secret", &format!("sesame-{name}"));
+        until_exits(0, &format!("users put {name} --role operator --secret-from {file} {by_first}"));
+        format!("{name}:sesame-{name}")
+    };
+    let [deleted, staying] = ["deleted", "staying"].map(put);
+    until("the node knows the operators", || status_with(lagging, "GET /api/v1/log", &staying) == 200);
+    let (all, tables) = (vec![(true, None); 3], ["cluster/route?topic=payroll", "cluster/topics"]);
+
+    // The node gets no entries, but can still call the others.
+    proxies[&behind].set(State::Blocked);
+    until_exits(0, &format!("users delete deleted {by_first}"));
+    until("an open cluster answers anyone", || relayed(lagging, tables[0], "") == all);
+    until_exits(0, &format!("settings set aclMode enforce {by_first}"));
+    let mut broker = connect(current);
+    broker.call_ok(&signed(registration("a", "0", "10.0.0.1:10911", &["payroll", "u"]), "staying"));
+    let mut only_its_own = vec![(false, Some("refused".to_owned())); 3];
+    only_its_own[behind] = (true, None);
+    for (path, token) in [(tables[0], ""), (tables[1], ""), (tables[0], &deleted), ("requests", &deleted)] {
+        until(path, || relayed(lagging, path, token) == only_its_own);
+        until(path, || relayed(lagging, path, &staying) == all);
+    }
+}
+
+#[test]
+fn new_node_shows_no_tables_until_it_has_caught_up_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let first = files.node("");
+    until_exits(0, &format!("kv put n payroll v -n {}", first.at()));
+    let members = format!("1={}", first.peers());
+    let second = Node::start_unready(
+        &dir.path().join("second"),
+        &[UNTRUSTING, "--node-id", "2", "--members", &members],
+    );
+    let statuses = |node: &Node, paths: &str| {
+        words(paths).iter().map(|path| status_with(node, &format!("GET {path}"), "")).collect::<Vec<_>>()
+    };
+    let tables =
+        "/api/v1/topics /api/v1/cluster/topics /api/v1/changes /api/v1/kv?stale=true /api/v1/kv/entries";
+    assert_eq!(statuses(&second, tables), [503; 5]);
+    assert_eq!(statuses(&second, "/livez /metrics /api/v1/status /api/v1/cluster"), [200; 4]);
+
+    until_exits(0, &format!("members add 2={} -n {}", second.peers(), first.at()));
+    until("it has caught up", || second.get("/api/v1/kv/entries").body.contains("payroll"));
+    let has_address = |node: &Node| node.get("/api/v1/cluster").body.matches(&second.at()).count() > 1;
+    until("its addresses are published", || has_address(&first));
+    // A node learns with the next entry that this one is committed.
+    until_exits(0, &format!("kv put n k v -n {}", first.at()));
+    until("it has all", || status(&second)["revision"] == status(&first)["revision"]);
+    let stopped = second.stop();
+    drop(first);
+    let second = stopped.start_unready();
+    until("it shows its tables without a leader", || {
+        second.get("/api/v1/kv/entries").body.contains("payroll")
+    });
 }

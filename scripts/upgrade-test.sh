@@ -2,16 +2,15 @@
 # docs/runbooks/upgrade.md with two builds: a cluster of the former build takes writes and is upgraded node by node.
 # The state hashes must agree while the builds are mixed, and the controller must fail a broker over afterward.
 # The commands of the former build must work at an upgraded node, during the upgrade and after it.
-# Then the ways from 0.1.4 in docs/runbooks/upgrade.md, one of which leads through 0.2.0.
+# Then the way from 0.1.4 in docs/runbooks/upgrade.md.
 #   scripts/upgrade-test.sh [REVISION]
 # REVISION  what the former build is made from (default: the last release)
-# FORMER_BIN, OLD_BIN and BRIDGE_BIN name binaries of those three builds instead. The exit code is that of the test.
+# FORMER_BIN and OLD_BIN name binaries of those two builds instead. The exit code is that of the test.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 
-old_release=22047765    # 0.1.4
-bridge_release=e228754b # 0.2.0
-last_release=a266857d   # 0.3.0
+old_release=22047765  # 0.1.4
+last_release=a266857d # 0.3.0
 
 case "${1:-}" in
   -h | --help) usage; exit 0 ;;
@@ -19,7 +18,6 @@ case "${1:-}" in
 esac
 [ -z "${FORMER_BIN:-}" ] || FORMER_BIN=$(realpath "$FORMER_BIN")
 [ -z "${OLD_BIN:-}" ] || OLD_BIN=$(realpath "$OLD_BIN")
-[ -z "${BRIDGE_BIN:-}" ] || BRIDGE_BIN=$(realpath "$BRIDGE_BIN")
 cd "$repository"
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
@@ -39,13 +37,7 @@ build() {
   cp "$target/debug/raft-namesrv" "$work/$2"
 }
 
-former_release=${1:-$last_release}
 [ -n "${OLD_BIN:-}" ] || build "$old_release" old
-[ -n "${BRIDGE_BIN:-}" ] || build "$bridge_release" bridge
-export OLD_BIN=${OLD_BIN:-$work/old} BRIDGE_BIN=${BRIDGE_BIN:-$work/bridge}
-if [ -z "${FORMER_BIN:-}" ] && [ "$former_release" = "$bridge_release" ]; then
-  FORMER_BIN=$BRIDGE_BIN
-fi
-[ -n "${FORMER_BIN:-}" ] || build "$former_release" former
-export FORMER_BIN=${FORMER_BIN:-$work/former}
+[ -n "${FORMER_BIN:-}" ] || build "${1:-$last_release}" former
+export OLD_BIN=${OLD_BIN:-$work/old} FORMER_BIN=${FORMER_BIN:-$work/former}
 cargo test --workspace --locked --test processes -- --ignored --nocapture the_runbook_upgrades old_builds::

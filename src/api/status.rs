@@ -109,18 +109,14 @@ pub struct StatusView {
     pub snapshot_age_seconds: Option<u64>,
     /// The `aclMode` in effect.
     pub acl_mode: Option<AclMode>,
-    /// Whether the node has no `aclMode` of its own, and enforces because most other voters did under 0.2.0. Always
-    /// false from cluster version 10 on.
-    #[serde(default)]
-    pub acl_mode_inherited: bool,
     /// Whether reads need no signature.
     pub acl_open_reads: Option<bool>,
     /// Below cluster version 10, this node's `writeNetworks`, which the others compare with theirs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write_networks: Option<String>,
-    /// How many peer secrets the node accepts: 2 during a rotation. Absent for a node of 0.2.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub peer_secrets: Option<usize>,
+    /// How many peer secrets the node accepts: 2 during a rotation.
+    #[serde(default)]
+    pub peer_secrets: usize,
     /// Certificate expiry times by purpose, in seconds since the Unix epoch.
     pub certificates_not_after: BTreeMap<String, u64>,
 }

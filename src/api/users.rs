@@ -10,10 +10,11 @@ use storage::user::Role;
 pub(crate) struct UserView {
     /// The name that the user signs requests with.
     pub access_key: String,
-    /// The user's permissions on the RocketMQ port. An operator's are those of `admin`.
+    /// The user's permissions.
     pub role: Role,
-    /// Whether the user has the role `operator`.
-    #[serde(default)]
+    /// A node of 0.3.0 sends an operator as an admin with this flag.
+    #[serde(default, skip_serializing)]
+    #[cfg_attr(test, schemars(skip))]
     pub operator: bool,
     /// Number of secret keys: two during a rotation.
     pub secret_count: usize,

@@ -1,7 +1,7 @@
 //! The cluster settings that a node was given. It reports them, and the tables decide what that changes.
 //!
-//! Below cluster version 10 the tables cannot, and 0.2.0 may come back. The node then finds its edits itself, with a
-//! record in its data directory, and keeps what it has inherited under that release.
+//! Below cluster version 10 the tables cannot. The node then finds its edits itself, with a
+//! record in its data directory, and keeps what it has inherited under 0.2.0.
 
 use crate::node::data_directory::{GIVEN_SETTINGS_FILE, INHERITED_ACL_FILE};
 use crate::security::access::{AccessRules, AclMode};
@@ -89,6 +89,5 @@ pub(super) fn keep_inherited(data: &Path, rules: &mut AccessRules) {
     if let Ok(inherited) = serde_json::from_slice::<Inherited>(&bytes) {
         rules.own.mode = AclMode::Enforce;
         rules.own.open_reads |= inherited == Inherited::Changes;
-        rules.is_inherited = true;
     }
 }

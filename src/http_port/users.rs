@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::command::SetUser;
 use storage::limits::USER_KEY_BYTES_MAX;
-use storage::user::{Role, User};
+use storage::user::User;
 use storage::{Change, Outcome, RouteInfo};
 use tokio::time::Instant;
 
@@ -44,8 +44,8 @@ pub(super) async fn list(
 fn views(table: &RouteInfo) -> Json<Vec<UserView>> {
     let views = table.users().map(|(key, user)| UserView {
         access_key: key.to_string(),
-        role: user.role.min(Role::Admin),
-        operator: user.role == Role::Operator,
+        role: user.role,
+        operator: false,
         secret_count: user.secrets.len(),
         last_used_unix_ms: Vec::new(),
     });

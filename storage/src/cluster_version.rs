@@ -44,6 +44,8 @@ impl ClusterVersion {
     /// The lowest version at which this build serves. It reads the data of all earlier ones, and raises their version
     /// first. It refuses peers that know less, so that raise needs no member's consent.
     pub const OLDEST_SERVED: Self = Self::NINTH;
+    /// The lowest version that a peer must know: that of the previous release.
+    pub const OLDEST_PEER: Self = Self::TENTH;
 
     /// Returns whether a cluster of this version has the feature.
     #[must_use]

@@ -15,7 +15,7 @@ use storage::{Change, ClusterVersion, Command, RouteInfo};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-const FORMER: ClusterVersion = ClusterVersion::NINTH;
+const FORMER: ClusterVersion = ClusterVersion::OLDEST_PEER;
 const NEXT: ClusterVersion = ClusterVersion::KNOWN;
 /// The highest cluster version that has fixtures.
 const NEWEST_FIXTURE: u8 = 10;
@@ -43,7 +43,7 @@ async fn put(node: &Node, key: &str) {
 async fn assert_all_reject_next_version(nodes: &[Node]) {
     for node in nodes {
         let why = put_next_version(node, "new").await.unwrap_err();
-        assert!(why.contains("needs cluster version 10, and the cluster has version 9"), "{why}");
+        assert!(why.contains("needs cluster version 11, and the cluster has version 10"), "{why}");
     }
     same_revision(nodes).await;
     assert!(nodes.iter().all(|node| node.running.node.table().kv("upgrade", "new").is_none()));
@@ -90,6 +90,10 @@ async fn rolling_upgrade_succeeds_and_downgrade_is_refused() {
     let mut nodes = cluster_with(3, |config| {
         config.known_version = FORMER;
         config.snapshots.entries = 8;
+    })
+    .await;
+    until("all nodes have the former version", async || {
+        nodes.iter().all(|node| node.running.node.status().cluster_version == FORMER)
     })
     .await;
     put(&nodes[0], "old").await;

@@ -40,7 +40,7 @@ pub(crate) const GUARD_HOLD: Duration = Duration::from_secs(4);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Setup {
     pub(crate) seed: u64,
-    /// The highest cluster version of the installed build.
+    /// The highest cluster version of the installed build, or the one that it holds.
     pub(crate) known_version: ClusterVersion,
     pub(crate) timing: Timing,
     pub(crate) guard: bool,
@@ -386,7 +386,8 @@ impl Starting {
         let Setup { seed, guard, snapshot_entries: entries, readiness, sessions_max, .. } = self.setup;
         let mut config = NodeConfig::new(self.id, PathBuf::new());
         config.members = self.record.nodes().into_iter().map(member).collect();
-        config.known_version = self.setup.known_version;
+        config.known_version = self.setup.known_version.max(ClusterVersion::OLDEST_PEER);
+        config.version_max = Some(self.setup.known_version);
         config.timing = self.setup.timing;
         config.bootstrap = vec![initial_settings(seed)];
         config.snapshots = SnapshotPolicy { entries, log_bytes_max: 32 << 10, ..SnapshotPolicy::default() };

@@ -152,9 +152,11 @@ impl World {
             .map(|more| count + u64::from(pair.is_some()) + more);
         let setup = Setup {
             seed,
-            known_version: ClusterVersion(
-                ClusterVersion::KNOWN.0 - u8::from(Task::of(seed) == Some(Task::RollingUpgrade)),
-            ),
+            known_version: match Task::of(seed) {
+                Some(Task::RollingUpgrade) if seed.is_multiple_of(2) => ClusterVersion::OLDEST_SERVED,
+                Some(Task::RollingUpgrade) => ClusterVersion::OLDEST_PEER,
+                _ => ClusterVersion::KNOWN,
+            },
             timing: distance.map(|distance| distance.timing).unwrap_or_default(),
             guard: dice.chance(50),
             snapshot_entries: dice.pick(&[FEW_ENTRIES, 100, 50_000]).unwrap(),

@@ -150,10 +150,10 @@ pub(crate) enum HandshakeError {
     Refused(Refusal, Box<NodeInfo>),
     /// The server accepted this node, but its build is too old to run beside it.
     #[error(
-        "it knows cluster version {}, and this release runs only beside nodes that know version {}. Upgrade all nodes to \
-         0.2.0 first, or stop all nodes and start them with this release. No data is lost",
+        "it knows cluster version {}, and this release runs only beside nodes that know version {}. Upgrade through each \
+         release in turn, or stop all nodes and start them with this release. No data is lost",
         .0.known_version(),
-        ClusterVersion::OLDEST_SERVED
+        ClusterVersion::OLDEST_PEER
     )]
     TooOld(Box<NodeInfo>),
     /// This node refused the peer's process.

@@ -10,7 +10,6 @@ use super::tls;
 use crate::api::{Member, PeerCredentials};
 use crate::limits::ADDRESSES_PER_NAME_MAX;
 use serde::{Deserialize, Serialize};
-use storage::ClusterVersion;
 use storage::runtime::SystemRuntime;
 use tokio::time::timeout;
 
@@ -52,12 +51,7 @@ pub async fn ask_introduction(
             break;
         }
     }
-    result.map_err(|error| match error {
-        HandshakeError::Refused(_, found) if found.known_version() < ClusterVersion::TENTH => {
-            "it runs 0.2.0 or earlier".to_owned()
-        }
-        error => error.to_string(),
-    })
+    result.map_err(|error| error.to_string())
 }
 
 async fn shake_hands(

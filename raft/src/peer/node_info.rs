@@ -77,7 +77,8 @@ impl NodeInfo {
         ClusterVersion(offered)
     }
 
-    /// The highest cluster version that the node supports. A node of 0.2.0 sends only what it offers.
+    /// The highest cluster version that the node supports. A node that [is too old](Self::is_too_old) sends only what it
+    /// offers.
     pub(crate) fn known_version(&self) -> ClusterVersion {
         let [_, offered, known, ..] = self.capabilities.to_le_bytes();
         ClusterVersion(offered.max(known))
@@ -95,7 +96,7 @@ impl NodeInfo {
 
     /// Whether the node's build is too old to run beside this one.
     pub(crate) fn is_too_old(&self) -> bool {
-        self.known_version() < ClusterVersion::OLDEST_SERVED
+        self.known_version() < ClusterVersion::OLDEST_PEER
     }
 }
 
@@ -126,5 +127,7 @@ mod tests {
             (info.offered_version().0, info.known_version().0)
         };
         assert_eq!([versions(capabilities), versions(0x090f)], [(9, 10), (9, 9)]);
+        let is_too_old = |capabilities| NodeInfo { capabilities, ..info(1) }.is_too_old();
+        assert_eq!([capabilities, 0x090f].map(is_too_old), [false, true]);
     }
 }

@@ -257,7 +257,7 @@ async fn a_change_that_would_lose_the_majority_is_refused() {
 
 /// Starts a cluster at a version that records retired IDs.
 async fn current_cluster(count: usize) -> Cluster {
-    let cluster = Cluster::started(count, |options| options.known_version = ClusterVersion::KNOWN).await;
+    let cluster = Cluster::started(count, |options| options.upgrade.version_max = None).await;
     let is_raised = |id| cluster.node(id).table().cluster_version() == ClusterVersion::KNOWN;
     eventually("the version is raised", || cluster.running().into_iter().all(is_raised)).await;
     cluster

@@ -8,13 +8,25 @@ use storage::disk::SpaceLevel;
 use storage::{Change, ClusterVersion, Command};
 use tokio::time::Instant;
 
-const FORMER: ClusterVersion = ClusterVersion::NINTH;
+const FORMER: ClusterVersion = ClusterVersion::OLDEST_PEER;
 const NEXT: ClusterVersion = ClusterVersion::KNOWN;
 
 /// Returns a command that requires cluster version [`NEXT`].
 fn put_of_the_next_version(key: &str) -> Command {
     let put = PutKv { namespace: "test".into(), key: key.into(), value: Some("v".into()) };
     Command { origin: Origin::default(), change: Change::PutKvOfTheNextVersion(put) }
+}
+
+/// Starts a cluster whose version rises unless `adjust` holds it.
+async fn started(count: usize, adjust: impl Fn(&mut Options)) -> Cluster {
+    let cluster = Cluster::started(count, |options| {
+        options.upgrade.version_max = None;
+        adjust(options);
+    })
+    .await;
+    let has_risen = |id| cluster.node(id).status().cluster_version >= FORMER;
+    eventually("the version has risen", || cluster.running().into_iter().all(has_risen)).await;
+    cluster
 }
 
 fn of_the_former(options: &mut Options) {
@@ -51,7 +63,7 @@ async fn all_refuse(cluster: &Cluster, running: &[NodeId]) {
         let Err(RequestError::Refused(Refusal::Other(why))) = refused else {
             panic!("{refused:?} at node {id}")
         };
-        assert!(why.contains("needs cluster version 10, and the cluster has version 9"), "{why}");
+        assert!(why.contains("needs cluster version 11, and the cluster has version 10"), "{why}");
         assert_eq!(cluster.node(leader).status().last, before);
         assert_eq!(cluster.node(*id).status().cluster_version, FORMER);
     }
@@ -66,23 +78,23 @@ async fn all_have_version(cluster: &Cluster, version: ClusterVersion) {
 
 #[tokio::test(start_paused = true)]
 async fn new_command_needs_support_from_all_voters_and_learners() {
-    let mut cluster = Cluster::started(3, of_the_former).await;
+    let mut cluster = started(3, of_the_former).await;
     let learner = cluster.add_non_member();
     let address = cluster.start(learner).await;
     cluster.listens.insert(learner, address.clone());
     let join = MemberChange::AddLearner(Member { id: learner, address });
     cluster.node(1).change_members(join, in_secs(10)).await.unwrap();
-    leader_sees(&cluster, &[Some(9); 4]).await;
+    leader_sees(&cluster, &[Some(10); 4]).await;
     all_refuse(&cluster, &[1, 2, 3, 4]).await;
 
-    for (upgraded, seen) in [(1, [10, 9, 9, 9]), (2, [10, 10, 9, 9]), (3, [10, 10, 10, 9])] {
+    for (upgraded, seen) in [(1, [11, 10, 10, 10]), (2, [11, 11, 10, 10]), (3, [11, 11, 11, 10])] {
         start_as(&mut cluster, upgraded, NEXT).await;
         leader_sees(&cluster, &seen.map(Some)).await;
         all_refuse(&cluster, &[1, 2, 3, 4]).await;
     }
     // While the learner is down, it may still come back as the old build.
     cluster.kill(learner);
-    leader_sees(&cluster, &[Some(10), Some(10), Some(10), None]).await;
+    leader_sees(&cluster, &[Some(11), Some(11), Some(11), None]).await;
     all_refuse(&cluster, &[1, 2, 3]).await;
 
     start_as(&mut cluster, learner, NEXT).await;
@@ -109,7 +121,7 @@ async fn new_command_needs_support_from_all_voters_and_learners() {
 
 #[tokio::test(start_paused = true)]
 async fn node_older_than_the_cluster_version_is_not_added() {
-    let mut cluster = Cluster::started(1, |options| options.known_version = NEXT).await;
+    let mut cluster = started(1, |options| options.known_version = NEXT).await;
     all_have_version(&cluster, NEXT).await;
     let new = cluster.add_non_member();
     cluster.options[new as usize - 1].known_version = FORMER;
@@ -118,8 +130,8 @@ async fn node_older_than_the_cluster_version_is_not_added() {
     let refused = cluster.node(1).change_members(join.clone(), in_secs(5)).await;
     let Err(RequestError::Refused(Refusal::Other(why))) = refused else { panic!("{refused:?}") };
     let expected = format!(
-        "node 2 at {address} knows cluster version 9, and the cluster has version 10: run a build of raft-namesrv that \
-         knows version 10, or a later one"
+        "node 2 at {address} knows cluster version 10, and the cluster has version 11: run a build of raft-namesrv that \
+         knows version 11, or a later one"
     );
     assert_eq!(why, expected);
     assert_eq!(cluster.node(1).status().members.len(), 1);
@@ -132,10 +144,29 @@ async fn node_older_than_the_cluster_version_is_not_added() {
     cluster.stop().await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn peer_before_the_previous_release_is_refused_even_while_the_version_is_held() {
+    let mut cluster = Cluster::started(3, |_| {}).await;
+    cluster.kill(3);
+    cluster.options[2].known_version = ClusterVersion::NINTH;
+    let leader = cluster.leader().await;
+    cluster.start(3).await;
+    cluster.node(leader).propose(put("meanwhile", "v"), in_secs(5)).await.unwrap();
+    eventually("the leader says why", || {
+        cluster.node(leader).status().alerts.contains("it knows cluster version 9")
+    })
+    .await;
+    assert!(cluster.node(3).table().kv("test", "meanwhile").is_none());
+
+    start_as(&mut cluster, 3, FORMER).await;
+    cluster.all_have(&["meanwhile".to_owned()], leader).await;
+    cluster.stop().await;
+}
+
 /// Commands that the leader originates bypass the receiving node's check, so the leader must check too.
 #[tokio::test(start_paused = true)]
 async fn refused_command_does_not_fail_the_rest_of_its_batch() {
-    let cluster = Cluster::started(1, of_the_former).await;
+    let cluster = started(1, of_the_former).await;
     let node = cluster.node(1);
     let term = node.is_leader_with_lease().unwrap();
     let (refused, one, another) = tokio::join!(
@@ -144,7 +175,7 @@ async fn refused_command_does_not_fail_the_rest_of_its_batch() {
         node.propose_in_term(term, put("another", "v"), in_secs(5)),
     );
     let Err(RequestError::Refused(Refusal::Other(why))) = refused else { panic!("{refused:?}") };
-    assert!(why.contains("needs cluster version 10"), "{why}");
+    assert!(why.contains("needs cluster version 11"), "{why}");
     assert!(one.is_ok() && another.is_ok(), "{one:?} {another:?}");
     assert!(node.table().kv("test", "new").is_none());
     // A proposal cannot raise the cluster version either.
@@ -157,7 +188,7 @@ async fn refused_command_does_not_fail_the_rest_of_its_batch() {
 /// The log holds the cluster's initial commands, followed by the version raise.
 #[tokio::test(start_paused = true)]
 async fn initial_commands_precede_the_version_raise() {
-    let cluster = Cluster::started(3, |options| {
+    let cluster = started(3, |options| {
         options.known_version = NEXT;
         options.initial_commands = vec![put("initial", "v")];
     })
@@ -173,7 +204,7 @@ async fn initial_commands_precede_the_version_raise() {
 #[tokio::test(start_paused = true)]
 async fn older_build_rejects_newer_entries_until_upgraded() {
     for by_snapshot in [false, true] {
-        let mut cluster = Cluster::started(3, |options| {
+        let mut cluster = started(3, |options| {
             options.known_version = NEXT;
             if by_snapshot {
                 options.snapshots.entries = 5;
@@ -185,7 +216,7 @@ async fn older_build_rejects_newer_entries_until_upgraded() {
         })
         .await;
         cluster.node(1).propose(put("before", "v"), in_secs(5)).await.unwrap();
-        leader_sees(&cluster, &[Some(10), Some(10), Some(9)]).await;
+        leader_sees(&cluster, &[Some(11), Some(11), Some(10)]).await;
         raise_version_without(&mut cluster, 3).await;
         if by_snapshot {
             put_until_purged(&cluster).await;
@@ -195,7 +226,7 @@ async fn older_build_rejects_newer_entries_until_upgraded() {
             let alerts = cluster.node(3).status().alerts;
             alerts.contains("this node (3) has stopped following the leader")
                 && alerts
-                    .contains("and this build knows 9: run a build of raft-namesrv that knows version 10")
+                    .contains("and this build knows 10: run a build of raft-namesrv that knows version 11")
         })
         .await;
         assert!(cluster.node(3).table().kv("test", "before").is_some());
@@ -240,12 +271,12 @@ async fn raise_version_without(cluster: &mut Cluster, id: NodeId) {
 
 #[tokio::test(start_paused = true)]
 async fn one_member_holds_the_version_but_a_higher_cluster_still_takes_it() {
-    let mut cluster = Cluster::started(3, |options| {
+    let mut cluster = started(3, |options| {
         options.known_version = NEXT;
         options.upgrade.version_max = (options.node_id == 3).then_some(FORMER);
     })
     .await;
-    leader_sees(&cluster, &[Some(10), Some(10), Some(9)]).await;
+    leader_sees(&cluster, &[Some(11), Some(11), Some(10)]).await;
     // Whichever of them leads.
     for _ in 0..6 {
         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -268,6 +299,6 @@ async fn one_member_holds_the_version_but_a_higher_cluster_still_takes_it() {
     for id in [3, new] {
         cluster.node(id).propose(put_of_the_next_version(&format!("by-{id}")), in_secs(5)).await.unwrap();
     }
-    leader_sees(&cluster, &[Some(10); 4]).await;
+    leader_sees(&cluster, &[Some(11); 4]).await;
     cluster.stop().await;
 }

@@ -38,10 +38,8 @@ fn held_version(cluster: &ClusterView) -> impl Iterator<Item = String> {
 
 fn rotation(cluster: &ClusterView) -> Option<String> {
     let statuses = cluster.nodes.iter().flat_map(|node| &node.status);
-    let ids: Vec<_> = statuses
-        .filter(|status| status.peer_secrets > Some(1))
-        .map(|status| status.node_id.to_string())
-        .collect();
+    let ids: Vec<_> =
+        statuses.filter(|status| status.peer_secrets > 1).map(|status| status.node_id.to_string()).collect();
     (!ids.is_empty()).then(|| {
         format!(
             "the rotation of the peer secret is unfinished, so two secrets are valid at node {}; once the new one is the \

@@ -75,7 +75,7 @@ pub(crate) enum NotReady {
     Stopping,
     NoLeader { revision: u64, voters: Vec<Member> },
     CatchingUp { revision: u64, leader: NodeId, lag: Lag },
-    OldVersion { version: ClusterVersion, leader: Option<NodeId> },
+    OldVersion { version: ClusterVersion },
     TooStale,
     Preparing,
     // Hits may be served, but another node is more up to date.
@@ -118,7 +118,7 @@ pub(super) fn decide(
         Phase::Recovering => {
             // A node that replays a long log passes through old versions.
             if let Some(version) = state.old_version.filter(|_| state.leader.is_none() || lag.entries == 0) {
-                return Err(NotReady::OldVersion { version, leader: state.leader });
+                return Err(NotReady::OldVersion { version });
             }
             // If the majority is down, this voter's committed state may be all that clients have.
             let has_waited = options.recovery_wait.is_some_and(|wait| state.leaderless_for >= wait);
@@ -309,17 +309,12 @@ impl fmt::Display for NotReady {
                 revision + lag.entries
             ),
             Self::Preparing => f.write_str("adding the contents of its files to the cluster"),
-            Self::OldVersion { version, leader } => {
-                let oldest = ClusterVersion::OLDEST_SERVED;
-                write!(
-                    f,
-                    "the cluster has version {version}, and this release serves from version {oldest} on. "
-                )?;
-                f.write_str(match leader {
-                    Some(_) => "Upgrade, start or remove the member that holds the version back; `raft-namesrv status` shows it",
-                    None => "Upgrade all nodes to 0.2.0 first, or stop all nodes and start them with this release. No data is lost",
-                })
-            }
+            Self::OldVersion { version } => write!(
+                f,
+                "the cluster has version {version}, and this release serves from version {} on. Upgrade through each \
+                 release in turn, or stop all nodes and start them with this release. No data is lost",
+                ClusterVersion::OLDEST_SERVED
+            ),
             Self::TooStale => f.write_str("out of date for longer than stalenessMaxMillis"),
             Self::Lagging(lag) => write!(f, "lagging: {}", behind(lag)),
             Self::DiskFull(Lag { entries: 0, .. }) => {

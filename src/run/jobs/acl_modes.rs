@@ -85,7 +85,6 @@ async fn unequal_policies(running: &RunningNode) -> Option<String> {
     ))
 }
 
-/// A node of 0.2.0 does not tell its networks.
 fn access_of(status: &StatusView) -> Lines {
     let all = [
         (MODE_KEY, status.acl_mode.map(|mode| mode.as_str().to_owned())),

@@ -18,7 +18,6 @@ use leader::Finder;
 use raft::{Member, Node, NodeId, Phase, WarnLimit};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use storage::ClusterVersion;
 use storage::files::SystemFiles;
 use storage::marker::{Marker, MarkerFile};
 
@@ -172,17 +171,12 @@ impl Replacement {
     /// settings that were copied to a new machine retire nobody.
     fn check_cluster(&self, leader: &StatusView) -> Result<(), String> {
         let Member { id, address } = &self.listed;
-        let why = if self.finder.is_for_pod() {
+        if self.finder.is_for_pod() || self.predecessors(&leader.members).next().is_some() {
             return Ok(());
-        } else if self.predecessors(&leader.members).next().is_none() {
-            format!("the cluster has no node {id} at {address}")
-        } else if ClusterVersion(leader.cluster_version) < ClusterVersion::TENTH {
-            // 0.2.0 may come back, and would not start with the unchanged settings.
-            "replaceLostData needs cluster version 10".to_owned()
-        } else {
-            return Ok(());
-        };
-        Err(format!("{why}; add or replace this node as `raft-namesrv docs members` says"))
+        }
+        Err(format!(
+            "the cluster has no node {id} at {address}; add or replace this node as `raft-namesrv docs members` says"
+        ))
     }
 
     fn predecessors<'a>(&'a self, members: &'a [MemberView]) -> impl Iterator<Item = &'a MemberView> {

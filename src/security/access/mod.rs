@@ -78,8 +78,6 @@ pub(crate) fn explained(remark: &str) -> String {
 pub struct AccessRules {
     /// The values in this node's settings. See [`Self::policy`] for those in effect.
     pub own: AccessPolicy,
-    /// Whether `own` has what the node took over from other voters under 0.2.0.
-    pub is_inherited: bool,
     /// `trustedProxies`.
     pub trusted_proxies: Networks,
 }
@@ -185,7 +183,7 @@ impl AccessRules {
 /// What becomes of a request without a valid signature or the required role.
 fn verdict_on_strangers(policy: &AccessPolicy, table: &RouteInfo) -> Verdict {
     match policy.mode {
-        // Below cluster version 10, a node admits what one of 0.2.0 beside it does.
+        // Below cluster version 10, `enforce` needs a user, as it did when such data was written.
         AclMode::Enforce if table.access_policy().is_some() || table.user_count() > 0 => Verdict::Refused,
         // An operator is needed for the HTTP port, and is no sign that brokers should sign.
         AclMode::Warn if table.users().any(|(_, user)| user.role != Role::Operator) => {

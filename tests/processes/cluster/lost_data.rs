@@ -132,14 +132,14 @@ fn learner_stays_one_and_a_removed_member_stays_out() {
 }
 
 #[test]
-fn copied_settings_and_a_held_version_replace_nobody() {
+fn copied_settings_replace_nobody() {
     let dir = tempfile::tempdir().unwrap();
-    let mut nodes = settled(cluster_with(dir.path(), &["-DclusterVersionMax=9"]));
-    let (third, elsewhere) = (nodes.remove(2).kill().wiped(), free_address());
+    let mut nodes = settled(cluster_with(dir.path(), &[]));
+    drop(nodes.remove(2));
+    let elsewhere = free_address();
     let list = format!("1={},2={},3={elsewhere}", nodes[0].peers(), nodes[1].peers());
     let flags = [SETTING, "--node-id", "3", "--peer-listen", &elsewhere, "--members", &list];
     Node::start_unready(&dir.path().join("copy"), &flags).logged_until("the cluster has no node 3 at");
-    third.start_once_with(&[SETTING]).logged_until("needs cluster version 10");
     assert_eq!(members(&nodes[0]), [1, 2, 3]);
 }
 

@@ -1,4 +1,4 @@
-//! The ways from release 0.1.4, whose cluster version this build no longer serves: `docs/runbooks/upgrade.md`.
+//! The way from release 0.1.4, whose cluster version this build no longer serves: `docs/runbooks/upgrade.md`.
 
 use crate::cluster::partitions::until_states_are_equal;
 use crate::operator::{address_list, until_exits};
@@ -13,15 +13,8 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 
-const NEEDS_BUILDS: &str = "set OLD_BIN and BRIDGE_BIN, or run scripts/upgrade-test.sh";
-
 fn old_release() -> Command {
-    command_for(&std::env::var("OLD_BIN").expect(NEEDS_BUILDS))
-}
-
-/// Release 0.2.0, which runs beside both 0.1.4 and this build.
-fn bridge_release() -> Command {
-    command_for(&std::env::var("BRIDGE_BIN").expect(NEEDS_BUILDS))
+    command_for(&std::env::var("OLD_BIN").expect("set OLD_BIN, or run scripts/upgrade-test.sh"))
 }
 
 fn put(node: &Node, key: &str) {
@@ -103,7 +96,7 @@ fn one_upgraded_node_is_refused_and_can_go_back() {
     let dir = tempfile::tempdir().unwrap();
     let (mut nodes, _brokers) = old_cluster(dir.path());
     let upgraded = nodes.remove(0).stop().start_unready();
-    until_unready(&upgraded, "Upgrade all nodes to 0.2.0 first, or stop all nodes");
+    until_unready(&upgraded, "Upgrade through each release in turn, or stop all nodes");
     upgraded.logged_until("is refused: it knows cluster version 8");
     nodes[leader(&nodes)].logged_until("Run a newer release of raft-namesrv on node");
     // A node with tables of a served version would serve them by now.
@@ -116,25 +109,4 @@ fn one_upgraded_node_is_refused_and_can_go_back() {
     until_states_are_equal(&nodes);
     assert_eq!(data(&nodes[2]).0["n"]["meanwhile"], "v");
     assert!(nodes.iter().all(|node| status(node)["clusterVersion"] == 8));
-}
-
-#[test]
-#[ignore = "needs earlier builds: run scripts/upgrade-test.sh"]
-fn node_waits_while_an_old_member_holds_the_version_back() {
-    let dir = tempfile::tempdir().unwrap();
-    let (mut nodes, _brokers) = old_cluster(dir.path());
-    let before = data(&nodes[leader(&nodes)]);
-    let (third, second) = (nodes.remove(2), nodes.remove(1));
-    nodes.push(second.stop().start_with(bridge_release()));
-    all_ready(&nodes);
-    until_exits(0, &format!("transfer --to 2 --http {}", nodes[1].http()));
-    nodes.push(third.stop().start_unready());
-    until_unready(&nodes[2], "Upgrade, start or remove the member");
-    put(&nodes[1], "0");
-
-    let first = nodes.remove(0).stop().start_with(bridge_release());
-    nodes.push(first);
-    all_ready(&nodes);
-    until_states_are_equal(&nodes);
-    assert_eq!((status(&nodes[1])["clusterVersion"].as_u64(), data(&nodes[1])), (Some(9), before));
 }

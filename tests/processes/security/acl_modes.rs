@@ -3,10 +3,9 @@
 use super::{Files, connect, signed, words};
 use crate::client::{Client, request};
 use crate::operator::{alerted, until_exits, until_prints};
-use crate::process::{
-    Node, all_ready, cluster_with, command_for, failure_of, program, status, stdout_of, until,
-};
+use crate::process::{Node, all_ready, cluster_with, failure_of, status, stdout_of, until};
 use raft_namesrv::test_kit::wire::codes::request as code;
+use storage::ClusterVersion;
 
 const REFUSED: i32 = 16;
 const HELD: &str = "clusterVersionMax=9";
@@ -53,7 +52,7 @@ fn one_command_reaches_the_open_connections_of_all_nodes_and_no_old_line_undoes_
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let mut nodes = cluster(files, "aclMode=warn\nwriteNetworks=");
-    until_version(&nodes, 10);
+    until_version(&nodes, ClusterVersion::KNOWN.0);
     let mut open: Vec<_> = nodes.iter().map(connect).collect();
     for (setting, expected) in [
         ("aclMode enforce", [REFUSED; 2]),
@@ -194,7 +193,7 @@ fn version_rises_only_once_every_node_would_admit_what_it_does() {
     assert_eq!(unsigned(&nodes[2]), [0, 0]);
 
     files.add_user(&nodes[0], "admin");
-    until_version(&nodes, 10);
+    until_version(&nodes, ClusterVersion::KNOWN.0);
     assert!(nodes.iter().all(|node| unsigned(node) == [REFUSED; 2]));
     until_prints(
         0,
@@ -224,35 +223,24 @@ fn restored_node_is_as_strict_as_the_backup_and_as_its_settings_from_its_first_r
     assert_eq!(unsigned(&stopped.start()), [0, REFUSED]);
 }
 
+/// Release 0.2.0 wrote this file at a node that enforced only because the other voters did.
 #[test]
-#[ignore = "needs BRIDGE_BIN, release 0.2.0: run scripts/upgrade-test.sh"]
-fn the_runbook_upgrades_and_rolls_back_a_node_that_has_inherited_its_mode() {
-    let former = std::env::var("BRIDGE_BIN").expect("set BRIDGE_BIN, or run scripts/upgrade-test.sh");
-    let dir = tempfile::tempdir().unwrap();
-    let files = Files(dir.path());
-    let own = "aclMode=enforce\naclOpenReads=true";
-    let empty: Vec<_> = cluster(files, own).into_iter().map(|node| node.kill().wiped()).collect();
-    let mut nodes: Vec<_> = empty.iter().map(|node| node.start_with(command_for(&former))).collect();
-    all_ready(&nodes);
-    files.add_user(&nodes[0], "admin");
-    let of_former = || command_for(&former);
-    let programs: [&dyn Fn() -> std::process::Command; 4] = [&of_former, &program, &of_former, &program];
-    for (program, more) in programs.into_iter().zip(["", HELD, HELD, ""]) {
-        for lines in ["", own, own] {
-            files.write("conf", &format!("{lines}\n{more}"));
-            let node = nodes.remove(0).stop().start_with(program());
-            nodes.push(node);
-            all_ready(&nodes);
-            assert!(nodes.iter().all(|node| unsigned(node) == [0, REFUSED]));
-        }
-    }
-    until_version(&nodes, 10);
-    until("the tables have replaced the file", || !nodes[0].data().join("inherited-acl").exists());
-    files.write("conf", "");
-    restart_first(&mut nodes);
-    assert!(nodes.iter().all(|node| unsigned(node) == [0, REFUSED]));
+fn node_that_has_inherited_its_mode_stays_as_strict() {
+    for (inherited, expected) in [("changes", [0, REFUSED]), ("everything", [REFUSED; 2])] {
+        let dir = tempfile::tempdir().unwrap();
+        let files = Files(dir.path());
+        let node = files.node(&format!("-c {}", files.write("conf", HELD)));
+        files.add_user(&node, "admin");
+        let stopped = node.stop();
+        let file = stopped.data().join("inherited-acl");
+        std::fs::write(&file, format!("\"{inherited}\"")).unwrap();
+        let node = stopped.start();
+        assert_eq!(unsigned(&node), expected);
 
-    files.add_user(&nodes[0], "operator");
-    let listed = command_for(&former).args(["users", "list", "--http", &nodes[0].http()]).output().unwrap();
-    assert!(listed.status.success(), "{listed:?}");
+        files.write("conf", "");
+        let node = node.stop().start();
+        assert_eq!(unsigned(&node), expected);
+        until("the tables have replaced the file", || !file.exists());
+        assert_eq!(unsigned(&node.stop().start()), expected);
+    }
 }

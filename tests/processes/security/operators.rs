@@ -91,7 +91,7 @@ fn five_commands_give_an_enforced_cluster_and_each_person_one_credential() {
         let token = quietly(&format!("users put {name} --role {role} -n {} {by}", node.at()));
         format!("--token-file {}", files.write(name, &token))
     };
-    until("the version has risen", || nodes[0].get("/metrics").body.contains("cluster_version 10"));
+    until("the version has risen", || status(&nodes[0])["clusterVersion"] != 9);
     let ops = put("ops", "operator", &nodes[0], &first);
     for node in &nodes {
         until_exits(0, &format!("users list -n {} {ops}", node.at()));
@@ -117,6 +117,8 @@ fn five_commands_give_an_enforced_cluster_and_each_person_one_credential() {
     for line in ["kv get n k", "topics", "brokers", "status", "why setting aclMode"] {
         quietly(&format!("{line} {at} {viewer}"));
     }
+    let listed = json_of(&words(&format!("users list --json {at} {ops}")));
+    assert_eq!(listed["users"][1]["role"], "operator");
     let secret = std::fs::read_to_string(files.path("viewer")).unwrap().trim().replace("viewer:", "");
     let wrong = format!("--token-file {}", files.write("wrong", &format!("ops:{secret}")));
     let doubled = format!("--token-file {}", files.write("doubled", &format!("viewer:{secret}:more")));

@@ -183,9 +183,12 @@ impl Cluster {
                     snapshots: SnapshotPolicy::default(),
                     batch_commands_max: Options::BATCH_COMMANDS_MAX,
                     state_bytes_max: Options::STATE_BYTES_MAX,
+                    known_version: storage::ClusterVersion::KNOWN,
                     // Keep version raises out of the entries that tests count.
-                    known_version: storage::ClusterVersion::OLDEST_SERVED,
-                    upgrade: Default::default(),
+                    upgrade: raft::Upgrade {
+                        version_max: Some(storage::ClusterVersion::OLDEST_SERVED),
+                        ..Default::default()
+                    },
                 };
                 adjust(&mut options);
                 options

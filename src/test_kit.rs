@@ -18,14 +18,16 @@ pub use crate::run::background::Outbox;
 pub use crate::run::run;
 pub use crate::security::{access, credentials};
 
+use crate::config::given_settings::{GivenSettings, News};
 use crate::controller::{Caller, Order, StatusQuery};
 use crate::http_port::fleet;
 use crate::run::assembly::{self, Machine};
 use crate::run::consensus_runtime::ConsensusRuntime;
+use crate::run::jobs::given_settings;
 use crate::security::credentials::Credentials;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::command::Name;
+use storage::command::{Lines, Name};
 use storage::directives::Directive;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -43,6 +45,12 @@ pub async fn assemble(config: &NodeConfig, parts: Parts<impl ClientPort>) -> Res
         consensus: &ConsensusRuntime::start(None)?,
     };
     assembly::assemble(config, parts, machine).await
+}
+
+/// Reports the cluster settings that a node has just started with, as `serve` does.
+pub async fn report_settings(running: RunningNode, lines: Lines) {
+    let given = GivenSettings { news: News::FirstRecord(lines.clone()), lines, invalid: Vec::new() };
+    given_settings::bring_in(&running, None, given).await;
 }
 
 /// Returns a node's alerts without asking its liveness tracker, which would advance that clock and so change a

@@ -4,7 +4,7 @@
 pub(crate) mod assembly;
 pub(crate) mod background;
 pub(crate) mod consensus_runtime;
-mod jobs;
+pub(crate) mod jobs;
 mod launch;
 pub(crate) mod open_files;
 mod tcp_brokers;
@@ -202,7 +202,7 @@ async fn start(
         let kv_path = kv_file.map(|file| file.path.clone());
         let settings = async {
             match given {
-                Some(given) => given_settings::bring_in(&node, &data, given).await,
+                Some(given) => given_settings::bring_in(&node, Some(&data), given).await,
                 None => node.service.end_preparation(),
             }
         };

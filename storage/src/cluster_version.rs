@@ -104,6 +104,8 @@ pub enum Feature {
     DrainReasons,
     /// A query that a node relays to the other members says whom it is for.
     RelayedCallers,
+    /// The tables remember the edits of settings that each member has missed, so that none comes back with it.
+    MissedEdits,
 }
 
 impl Feature {
@@ -117,7 +119,7 @@ impl Feature {
             }
             Self::ClosedPorts | Self::UnlistedMappings => ClusterVersion::NINTH,
             Self::OnePolicy | Self::DrainReasons => ClusterVersion::TENTH,
-            Self::RelayedCallers => ClusterVersion::ELEVENTH,
+            Self::RelayedCallers | Self::MissedEdits => ClusterVersion::ELEVENTH,
         }
     }
 }

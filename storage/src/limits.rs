@@ -126,6 +126,9 @@ const _: () = {
     assert!(HISTORY_NAME_BYTES_MAX >= TOPIC_BYTES_MAX && HISTORY_NAME_BYTES_MAX >= KV_NAME_BYTES_MAX);
 };
 
+/// The edits of one setting that the tables remember for a member that has not restarted since.
+pub const MISSED_EDITS_MAX: usize = 16;
+
 /// Returns what an entry counts toward [`KV_NAMESPACE_BYTES_MAX`].
 #[must_use]
 pub fn kv_entry_bytes(key: &str, value: Option<&str>) -> usize {

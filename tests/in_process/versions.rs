@@ -230,6 +230,18 @@ fn backup_with_an_access_policy_and_an_operator_is_read() {
     assert!(table.history_section(Section::Cluster).any(|record| record.event == raised));
 }
 
+/// Node 1 has brought two edits, and only node 3 has restarted since.
+#[test]
+fn backup_with_missed_edits_is_read() {
+    let (_, table) =
+        storage::backup::read(&include_bytes!("../processes/data/version-11-missed-edits.backup")[..])
+            .unwrap();
+    let missed =
+        |node| table.edits_missed_by(node).map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>();
+    assert_eq!(missed(2), ["waitSecondsForService=2", "waitSecondsForService=3"]);
+    assert!(missed(1).is_empty() && missed(3).is_empty());
+}
+
 fn assert_fixture_state(table: &RouteInfo, version: u8) {
     for number in 1..=45 {
         let value = table.kv("fixture", &format!("key-{number}"));

@@ -3,6 +3,7 @@
 mod controller_commands;
 pub(crate) mod distance;
 pub(crate) mod drills;
+mod edits;
 mod evictions;
 mod failovers;
 pub(crate) mod freezes;

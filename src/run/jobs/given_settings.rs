@@ -10,7 +10,7 @@ use futures_util::future::join;
 use raft::Phase;
 use std::path::Path;
 use std::time::Duration;
-use storage::command::{Change, Lines, SettingsReport};
+use storage::command::{Change, Lines, Name, SettingsReport};
 use storage::settings::{default_value, is_valid};
 use storage::{ClusterVersion, RouteInfo};
 use tokio::time::timeout;
@@ -19,23 +19,25 @@ use tokio::time::timeout;
 const RISE_WAIT: Duration = Duration::from_secs(1);
 
 /// Runs until the tables have this node's settings. The node serves once they have, or cannot take them for now.
-pub(in crate::run) async fn bring_in(running: &RunningNode, data: &Path, given: GivenSettings) {
+/// A simulated node has no `data` directory.
+pub(crate) async fn bring_in(running: &RunningNode, data: Option<&Path>, given: GivenSettings) {
     let GivenSettings { lines, news, .. } = given;
     let status = running.node.status();
     let is_reported = || running.node.table().given_to(status.node_id) == Some(&lines);
     let has_policy = || running.node.table().access_policy().is_some();
     let mut states = running.node.state();
+    let mut superseded = None;
     if !is_reported() {
         let may_rise = matches!(news, News::FirstRecord(_)) && status.known_version >= ClusterVersion::TENTH;
-        if running.node.table().given_to(status.node_id).is_none() {
+        if let Some(data) = data.filter(|_| running.node.table().given_to(status.node_id).is_none()) {
             recorded_settings::apply(running, data, news).await;
         }
         drop(states.wait_for(|state| state.phase == Phase::Recovered).await);
         if may_rise {
             drop(timeout(RISE_WAIT, states.wait_for(|_| has_policy())).await);
         }
-        if has_policy() {
-            report(running, &lines).await;
+        if has_policy() && !is_reported() {
+            superseded = Some(report(running, &lines).await);
         }
     }
     running.service.end_preparation();
@@ -43,19 +45,23 @@ pub(in crate::run) async fn bring_in(running: &RunningNode, data: &Path, given: 
         drop(states.wait_for(|_| has_policy()).await);
         // A report of an earlier process may have been committed since.
         running.catch_up().await;
-        report(running, &lines).await;
-        recorded_settings::delete_files(data).await;
+        // A report also tells the tables of this start, after which an edit that the node has missed can count again.
+        let has_missed_edits = running.node.table().edits_missed_by(status.node_id).next().is_some();
+        if !is_reported() || has_missed_edits && superseded.is_none() {
+            report(running, &lines).await;
+        }
+        if let Some(data) = data {
+            recorded_settings::delete_files(data).await;
+        }
     };
-    join(make_sure, warn_about_ignored(running, &lines)).await;
+    join(make_sure, warn_about_ignored(running, &lines, superseded.as_deref().unwrap_or_default())).await;
 }
 
-async fn report(running: &RunningNode, lines: &Lines) {
+/// Returns the keys whose lines repeat an edit that this node has missed.
+async fn report(running: &RunningNode, lines: &Lines) -> Vec<Name> {
     let before = running.node.table();
     let status = running.node.status();
     let earlier = before.given_to(status.node_id);
-    if earlier == Some(lines) {
-        return;
-    }
     let is_former = |id: &u64| status.members.iter().all(|known| known.member.id != *id);
     let former_members = before.given_settings().map(|(id, _)| id).filter(is_former).collect();
     let report = SettingsReport { node: status.node_id, lines: lines.clone(), former_members };
@@ -63,6 +69,8 @@ async fn report(running: &RunningNode, lines: &Lines) {
     if let Some(earlier) = earlier {
         log_effects(earlier, lines, &before, &running.node.table());
     }
+    let missed = before.edits_missed_by(status.node_id);
+    missed.filter(|(key, value)| lines.get(*key) == Some(value)).map(|(key, _)| key.clone()).collect()
 }
 
 fn log_effects(earlier: &Lines, lines: &Lines, before: &RouteInfo, after: &RouteInfo) {
@@ -85,7 +93,7 @@ fn log_effects(earlier: &Lines, lines: &Lines, before: &RouteInfo, after: &Route
 }
 
 /// Waits until this node is ready, then logs a warning for each setting that differs from the cluster's.
-async fn warn_about_ignored(running: &RunningNode, lines: &Lines) {
+async fn warn_about_ignored(running: &RunningNode, lines: &Lines, superseded: &[Name]) {
     if running.service.ready().wait_for(|ready| *ready == Ready::Yes).await.is_err() {
         return;
     }
@@ -93,8 +101,13 @@ async fn warn_about_ignored(running: &RunningNode, lines: &Lines) {
         // Each node uses the `productEnvName` in its own file, and an invalid value has had its warning.
         let is_usable = |line: &str| key != ENVIRONMENT_KEY && is_valid(key, line);
         if let Some(line) = lines.get(key).filter(|line| **line != value && is_usable(line)) {
+            let why = if superseded.iter().any(|known| known == key) {
+                "which has replaced that edit since this node's last start"
+            } else {
+                "and knows of no later edit of that line"
+            };
             tracing::warn!(
-                "{key}={line} in the settings file is ignored: the cluster has {}, and knows of no later edit of that line; \
+                "{key}={line} in the settings file is ignored: the cluster has {}, {why}; \
                  `raft-namesrv settings set {key} {}` changes it for all nodes",
                 shell_word(&value),
                 shell_word(line)

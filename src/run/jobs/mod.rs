@@ -4,7 +4,7 @@ pub(super) mod acl_modes;
 pub(super) mod adoption;
 pub(super) mod broker_probes;
 pub(super) mod closed_ports;
-pub(super) mod given_settings;
+pub(crate) mod given_settings;
 pub(super) mod host_limits;
 pub(super) mod kv_differences;
 pub(super) mod kv_import;

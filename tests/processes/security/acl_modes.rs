@@ -76,6 +76,41 @@ fn one_command_reaches_the_open_connections_of_all_nodes_and_no_old_line_undoes_
 }
 
 #[test]
+fn late_restart_with_a_replaced_edit_does_not_open_the_cluster() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let [first, wide, narrow] = ["192.0.2.0/24", "127.0.0.0/8", "192.0.2.0/25"];
+    let mut nodes = cluster(files, &format!("writeNetworks={first}"));
+    until_version(&nodes, ClusterVersion::KNOWN.0);
+    let restart = |nodes: &mut Vec<Node>, at: usize, networks: &str| {
+        files.write("conf", &format!("writeNetworks={networks}"));
+        let node = nodes.remove(at).stop().start();
+        nodes.insert(at, node);
+        all_ready(nodes);
+    };
+    restart(&mut nodes, 0, wide);
+    until("the edit counts", || unsigned(&nodes[2]) == [0, 0]);
+    restart(&mut nodes, 0, narrow);
+    until("the correction counts", || unsigned(&nodes[2]) == [0, REFUSED]);
+
+    restart(&mut nodes, 1, wide);
+    let said = nodes[1].logged_until("has replaced that edit").pop().unwrap();
+    assert!(said.contains("`raft-namesrv settings set writeNetworks 127.0.0.0/8`"), "{said}");
+    assert_eq!(unsigned(&nodes[1]), [0, REFUSED]);
+
+    // After a start with unchanged lines, the same line is an edit.
+    restart(&mut nodes, 2, first);
+    until("it has reported", || {
+        until_exits(0, &format!("backup {} --http {}", files.path("backup"), nodes[0].http()));
+        let (_, table) = storage::backup::read(&std::fs::read(files.path("backup")).unwrap()[..]).unwrap();
+        std::fs::remove_file(files.path("backup")).unwrap();
+        table.edits_missed_by(3).next().is_none()
+    });
+    restart(&mut nodes, 2, wide);
+    until("the edit counts again", || unsigned(&nodes[0]) == [0, 0]);
+}
+
+#[test]
 fn only_the_command_changes_an_access_setting_and_it_locks_nobody_out_by_mistake() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());

@@ -89,6 +89,10 @@ impl World {
             self.calm(2 * CALM_FOR)?;
             self.await_topics("after old tables under new versions", limit)?;
         }
+        let mut edits = Dice::of(seed, "edited settings", 0);
+        if edits.chance(10) && can_spare_one && !self.has_hanging_broker {
+            self.restart_with_edited_settings(&mut edits, limit)?;
+        }
         if self.has_hanging_broker {
             self.kill_leaders_while_broker_hangs(limit)?;
         }
@@ -316,7 +320,7 @@ impl World {
 
     /// Restarts a node after a short downtime, so that its last responses are attributed to the previous
     /// process.
-    fn restart(&mut self, node: NodeId, dice: &mut Dice) -> Result<(), String> {
+    pub(super) fn restart(&mut self, node: NodeId, dice: &mut Dice) -> Result<(), String> {
         self.calm(dice.ms(RESTART_DELAY_MS.0, RESTART_DELAY_MS.1))?;
         let now = self.now;
         self.node(node).start(now);

@@ -5,7 +5,9 @@
 
 use crate::Position;
 use crate::access::AccessPolicy;
+use crate::cluster_version::Feature;
 use crate::command::{Lines, Name, SettingsReport};
+use crate::limits::MISSED_EDITS_MAX;
 use crate::outcome::{Event, Outcome};
 use crate::route_info::RouteInfo;
 use crate::route_info::tables::GivenSettings;
@@ -24,9 +26,16 @@ impl RouteInfo {
         self.given.by_member.get(&node)
     }
 
+    /// Returns each key and value that other members' edits have set since a node's last report.
+    pub fn edits_missed_by(&self, node: u64) -> impl Iterator<Item = (&Name, &Name)> {
+        let keys = self.missed_edits.get(&node).into_iter().flatten();
+        keys.flat_map(|(key, values)| values.iter().map(move |value| (key, value)))
+    }
+
     /// Forgets all reports, for a restore: its node may have any settings, and no difference is an edit.
     pub fn forget_given_settings(&mut self) {
         self.given = Arc::default();
+        self.missed_edits = Arc::default();
     }
 
     pub(in crate::route_info) fn take_report(
@@ -35,13 +44,14 @@ impl RouteInfo {
         report: &SettingsReport,
         events: &mut Vec<Event>,
     ) -> Outcome {
-        let before = Arc::clone(&self.given);
+        let (before, missed_before) = (Arc::clone(&self.given), Arc::clone(&self.missed_edits));
         let mut given = GivenSettings::clone(&before);
         given.by_member.retain(|node, _| !report.former_members.contains(node));
         let earlier = given.by_member.insert(report.node, report.lines.clone());
         let updates = match &earlier {
             Some(earlier) => {
-                let mut updates = self.edits(earlier, &report.lines, &mut given);
+                let mut updates = self.edits(earlier, report, &mut given);
+                self.note_as_missed(&updates, &given);
                 updates.extend(self.deletions(earlier, &report.lines, &mut given));
                 updates
             }
@@ -64,14 +74,37 @@ impl RouteInfo {
             by_member.values().any(|lines| lines.contains_key(key)) || self.access.is_weakened_by(key, value)
         });
         self.given = Arc::new(given);
-        Outcome::Done { changed: self.given != before }
+        Arc::make_mut(&mut self.missed_edits)
+            .retain(|node, _| *node != report.node && !report.former_members.contains(node));
+        Outcome::Done { changed: self.given != before || self.missed_edits != missed_before }
+    }
+
+    fn note_as_missed(&mut self, edits: &[(Name, Name)], given: &GivenSettings) {
+        if !self.cluster_version.has(Feature::MissedEdits) {
+            return;
+        }
+        let missed = Arc::make_mut(&mut self.missed_edits);
+        for (key, value) in edits {
+            for node in given.by_member.keys() {
+                let values = missed.entry(*node).or_default().entry(key.clone()).or_default();
+                values.retain(|known| known != value);
+                values.push(value.clone());
+                values.drain(..values.len().saturating_sub(MISSED_EDITS_MAX));
+            }
+        }
     }
 
     /// Returns the lines that are new or changed, unless another member has brought the same edit.
-    fn edits(&self, earlier: &Lines, lines: &Lines, given: &mut GivenSettings) -> Vec<(Name, Name)> {
+    fn edits(
+        &self,
+        earlier: &Lines,
+        report: &SettingsReport,
+        given: &mut GivenSettings,
+    ) -> Vec<(Name, Name)> {
         let is_edit = |(key, value): &(&Name, &Name)| {
             let is_known =
-                [earlier, &given.last_from_a_file].iter().any(|known| known.get(*key) == Some(value));
+                [earlier, &given.last_from_a_file].iter().any(|known| known.get(*key) == Some(value))
+                    || self.edits_missed_by(report.node).any(|missed| missed == (*key, *value));
             // `serve -p` writes every default, and that is no wish to open the cluster.
             let is_idle = !earlier.contains_key(*key)
                 && default_value(key).is_some_and(|default| default == **value)
@@ -79,7 +112,7 @@ impl RouteInfo {
             is_valid(key, value) && !is_known && !is_idle
         };
         let edits: Vec<_> =
-            lines.iter().filter(is_edit).map(|(key, value)| (key.clone(), value.clone())).collect();
+            report.lines.iter().filter(is_edit).map(|(key, value)| (key.clone(), value.clone())).collect();
         given.last_from_a_file.extend(edits.iter().cloned());
         edits
     }

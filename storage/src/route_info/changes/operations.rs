@@ -32,6 +32,7 @@ impl RouteInfo {
     /// node id. Only the settings of its `first` member stay known.
     pub fn forget_members(&mut self, first: u64) {
         Arc::make_mut(&mut self.given).by_member.retain(|node, _| *node == first);
+        Arc::make_mut(&mut self.missed_edits).retain(|node, _| *node == first);
         self.member_addresses.clear();
         self.retired.clear();
     }

@@ -13,7 +13,7 @@ use crate::directives::Directive;
 use crate::format::{self, FormatError};
 use crate::overrides::AddressView;
 use crate::route_info::tables::facts::{Deletion, Tenure};
-use crate::route_info::tables::{GivenSettings, group_notes};
+use crate::route_info::tables::{GivenSettings, MissedEdits, group_notes};
 use crate::route_info::topics::queue_data::QueueData;
 use crate::route_info::{
     AuditRecord, BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, Given, RouteInfo, StateHash, Topic,
@@ -109,6 +109,8 @@ pub(in crate::route_info) enum Record {
     BrokerOrigin(BrokerKey, Origin),
     /// The access settings, their last change, and what the members' settings say. Every snapshot has it since version 10.
     Policy(Arc<AccessPolicy>, Position, Arc<GivenSettings>),
+    /// The edits of settings that members have missed, if any. Since version 11.
+    MissedEdits(Arc<MissedEdits>),
 }
 
 /// The name of a record in error messages.
@@ -170,7 +172,8 @@ impl Record {
             Self::ElectionOffset(..) => 25,
             Self::BrokerOrigin(..) => 26,
             Self::Policy(..) => 27,
-            Self::End { .. } => 28,
+            Self::MissedEdits(_) => 28,
+            Self::End { .. } => 29,
         }
     }
 }
@@ -222,6 +225,7 @@ impl RouteInfo {
             access,
             access_version,
             given,
+            missed_edits,
             audit,
             history,
             brokers_version,
@@ -318,7 +322,8 @@ impl RouteInfo {
             .chain(
                 self.access_policy()
                     .map(|_| Record::Policy(Arc::clone(access), *access_version, Arc::clone(given))),
-            );
+            )
+            .chain((!missed_edits.is_empty()).then(|| Record::MissedEdits(Arc::clone(missed_edits))));
         before_topics.chain(self.topic_records()).chain(after_topics.map(encode_record))
     }
 }

@@ -188,6 +188,7 @@ impl RouteInfo {
             access,
             access_version,
             given,
+            missed_edits,
             audit,
             history,
             brokers_version,
@@ -249,6 +250,9 @@ impl RouteInfo {
         if cluster_version.has(Feature::OnePolicy) {
             let mut policy = Hasher::new();
             policy.bytes(&encode_stored("policy", &(access, access_version, given)));
+            if !missed_edits.is_empty() {
+                policy.bytes(&encode_stored("missed edits", missed_edits));
+            }
             tables.push(("policy".into(), policy.finish()));
         }
         let mut total = Hasher::new();

@@ -217,6 +217,7 @@ impl Loader {
             Record::Policy(access, at, given) => {
                 (self.state.access, self.state.access_version, self.state.given) = (access, at, given);
             }
+            Record::MissedEdits(missed) => self.state.missed_edits = missed,
             Record::EvictionGuard(at) => self.state.eviction_guard = Some(at),
             Record::ClusterVersion(found) if found > self.known => {
                 return Err(LoadError::Version { found, known: self.known });

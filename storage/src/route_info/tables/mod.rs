@@ -131,6 +131,10 @@ pub(super) struct GivenSettings {
     pub(super) last_from_a_file: Lines,
 }
 
+/// By member and key, the values that other members' edits have set since its last start, the oldest first. Stored from
+/// cluster version 11.
+pub(super) type MissedEdits = BTreeMap<u64, BTreeMap<Name, Vec<Name>>>;
+
 /// The replicated state. See the [module documentation](crate::route_info).
 #[derive(Debug, Clone, Default)]
 pub struct RouteInfo {
@@ -154,6 +158,7 @@ pub struct RouteInfo {
     /// See [`RouteInfo::access_version`].
     pub(super) access_version: Position,
     pub(super) given: Arc<GivenSettings>,
+    pub(super) missed_edits: Arc<MissedEdits>,
     /// The change feed.
     pub(super) audit: Ring,
     pub(super) history: History,

@@ -4,8 +4,10 @@ use super::overrides::reloaded;
 use super::world::World;
 use crate::command::{Name, SetUser, SettingsReport, UpdateSettings};
 use crate::controller::{ControlledGroup, GroupChange, Replica, UpdateGroup};
+use crate::limits::MISSED_EDITS_MAX;
 use crate::user::{Role, User};
 use crate::{Change, ClusterVersion, format};
+use proptest::prelude::*;
 
 fn pairs(text: &str) -> Vec<(Name, Name)> {
     let split = text.split_whitespace().map(|line| line.split_once('=').unwrap());
@@ -22,8 +24,12 @@ struct Cluster(World);
 impl Cluster {
     /// Members 1 to `size` have created the cluster with these lines.
     fn founded(size: u64, lines: &str) -> Self {
+        Self::founded_at(ClusterVersion::KNOWN, size, lines)
+    }
+
+    fn founded_at(version: ClusterVersion, size: u64, lines: &str) -> Self {
         let mut cluster = Self(World::default());
-        cluster.0.run(Change::RaiseClusterVersion(ClusterVersion::TENTH));
+        cluster.0.run(Change::RaiseClusterVersion(version));
         cluster.set(lines);
         (1..=size).for_each(|node| _ = cluster.start(node, lines));
         cluster
@@ -65,6 +71,60 @@ fn edit_counts_once_and_so_does_the_way_back() {
     cluster.start(3, OFF).has(ON);
 }
 
+fn wait(seconds: usize) -> String {
+    format!("waitSecondsForService={seconds}")
+}
+
+#[test]
+fn late_restart_does_not_bring_back_a_replaced_edit() {
+    for first in [wait(1), String::new()] {
+        let mut cluster = Cluster::founded(3, &first);
+        cluster.start(1, &wait(2)).start(1, &wait(3)).start(2, &wait(2)).has(&wait(3));
+        // A restart in between makes the same line an edit.
+        cluster.start(3, &first).start(3, &wait(2)).has(&wait(2));
+    }
+    // Version 10 must replay as 0.3.0 does.
+    let mut cluster = Cluster::founded_at(ClusterVersion::TENTH, 2, &wait(1));
+    cluster.start(1, &wait(2)).start(1, &wait(3)).start(2, &wait(2)).has(&wait(2));
+}
+
+#[test]
+fn missed_edits_are_bounded_and_end_with_their_member() {
+    let mut cluster = Cluster::founded(3, "");
+    (1..=40).for_each(|seconds| _ = cluster.start(1, &wait(seconds)));
+    let counts = |cluster: &Cluster| [1, 2, 3].map(|node| cluster.0.table.edits_missed_by(node).count());
+    assert_eq!(counts(&cluster), [0, MISSED_EDITS_MAX, MISSED_EDITS_MAX]);
+    cluster.0.run(report(1, &wait(40), &[3]));
+    assert_eq!(counts(&cluster), [0, MISSED_EDITS_MAX, 0]);
+    cluster.0.table.forget_given_settings();
+    assert_eq!(counts(&cluster), [0; 3]);
+}
+
+proptest! {
+    /// Each step is a `settings set`, or a start of one of three members with that value in its file.
+    #[test]
+    fn value_follows_the_model(steps in prop::collection::vec((prop::option::weighted(0.8, 0..3usize), 1..5usize), 0..40)) {
+        let mut cluster = Cluster::founded(3, &wait(1));
+        // For each member, its last line and how many edits there were at that start.
+        let (mut value, mut edits, mut starts) = (1, vec![1], [(1, 1); 3]);
+        for (member, given) in steps {
+            if let Some(member) = member {
+                cluster.start(member as u64 + 1, &wait(given));
+                let (line, seen) = starts[member];
+                if given != line && edits.last() != Some(&given) && !edits[seen..].contains(&given) {
+                    value = given;
+                    edits.push(given);
+                }
+                starts[member] = (given, edits.len());
+            } else {
+                cluster.set(&wait(given));
+                value = given;
+            }
+            cluster.has(&wait(value));
+        }
+    }
+}
+
 #[test]
 fn new_line_counts_once() {
     Cluster::founded(3, "").start(1, ON).has(ON).set(OFF).start(2, ON).has(OFF);
@@ -100,7 +160,7 @@ fn removed_member_changes_nothing_and_its_lines_no_longer_count() {
     cluster.0.run(report(1, "", &[3]));
     cluster.has(ON).has("orderMessageEnable=false");
     assert!(cluster.0.table.given_settings().map(|(node, _)| node).eq([1, 2]));
-    cluster.set(OFF).start(2, ON).has(ON);
+    cluster.set(OFF).start(2, "").start(2, ON).has(ON);
 }
 
 #[test]

@@ -94,6 +94,20 @@ pub(crate) const LOG_LINE_BYTES_MAX: usize = 16 << 10;
 pub(crate) const RECENT_LOG_BYTES_MAX: usize = 1 << 20;
 /// A settings file.
 pub(crate) const SETTINGS_FILE_BYTES_MAX: u64 = 16 << 20;
+/// The keys in a settings file. Java's broker has about 600.
+pub(crate) const SETTINGS_KEYS_MAX: usize = 10_000;
+/// One of those keys.
+pub(crate) const SETTINGS_KEY_BYTES_MAX: usize = 4 << 10;
+/// The lines of a file of settings or mappings. Each costs about 100 bytes of memory, even if it is empty.
+pub(crate) const FILE_LINES_MAX: usize = 1_000_000;
+/// A `kvConfig.json`.
+pub(crate) const KV_FILE_BYTES_MAX: u64 = 1 << 30;
+/// Its entries and namespaces.
+pub(crate) const KV_FILE_ENTRIES_MAX: usize = 10_000_000;
+/// The nesting of a YAML file with secrets. RocketMQ's have four levels.
+pub(crate) const YAML_DEPTH_MAX: usize = 32;
+/// Such a file in memory, with its aliases expanded.
+pub(crate) const YAML_EXPANDED_BYTES_MAX: usize = 32 << 20;
 /// A file with certificates, keys or secrets. A system CA bundle is about a quarter of this.
 pub(crate) const CREDENTIALS_FILE_BYTES_MAX: u64 = 1 << 20;
 /// Brokers that one node probes.

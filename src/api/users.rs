@@ -35,7 +35,7 @@ pub(crate) enum UserChangeRequest {
         access_key: String,
         /// The user's permissions.
         role: Role,
-        /// One secret of 7 to 128 bytes, or two on separate lines.
+        /// One secret of 7 to 128 bytes, or two on separate lines. A line such as `secretKey: …` is refused.
         secrets: String,
     },
     /// Deletes a user.

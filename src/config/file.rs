@@ -2,7 +2,7 @@
 
 use super::value::parse_replicated;
 use super::{java_keys, table};
-use crate::limits::SETTINGS_FILE_BYTES_MAX;
+use crate::limits::{SETTINGS_FILE_BYTES_MAX, SETTINGS_KEY_BYTES_MAX, SETTINGS_KEYS_MAX};
 use crate::remoting::protocol::properties::{self, Syntax};
 use crate::util::text::{self, Line};
 use crate::util::{advice, paths};
@@ -59,11 +59,16 @@ impl PropertiesFile {
         let trimmed: Vec<&str> = lines.iter().map(|line| file.trimmed(line)).collect();
         // By key, because a later line replaces an earlier one.
         let mut checks = BTreeMap::new();
-        for (index, entry) in properties::entries(&trimmed.join("\n"), SYNTAX) {
+        for (count, (index, entry)) in (1..).zip(properties::entries(&trimmed.join("\n"), SYNTAX)) {
             let Some(line) = lines.get(index) else { break };
             let source = line.place();
             let (key, text) =
                 entry.map_err(|_| format!("{source}: invalid \\u escape; write a backslash as \\\\"))?;
+            if count > SETTINGS_KEYS_MAX || key.len() > SETTINGS_KEY_BYTES_MAX {
+                return Err(format!(
+                    "{source}: a settings file may have {SETTINGS_KEYS_MAX} keys of {SETTINGS_KEY_BYTES_MAX} bytes; is it the right file?"
+                ));
+            }
             let key = key.replace(text::is_blank, "");
             if is_used(&key) {
                 let checked = line.check(&key).and_then(|_| line.check(text::undecorated(&text)));
@@ -176,6 +181,22 @@ mod tests {
             let (read, _) = parse(&[note, b"\nnodeId=1\n"].concat()).unwrap();
             assert!(read.contains(&"f:2 nodeId=1".to_owned()), "{read:?}");
         }
+    }
+
+    #[test]
+    fn keys_are_limited_in_number_and_length() {
+        for (count, length, is_read) in [
+            (SETTINGS_KEYS_MAX, 1, true),
+            (SETTINGS_KEYS_MAX + 1, 1, false),
+            (1, SETTINGS_KEY_BYTES_MAX, true),
+            (1, SETTINGS_KEY_BYTES_MAX + 1, false),
+        ] {
+            let text = format!("{}=1\n", "k".repeat(length)).repeat(count);
+            assert_eq!(parse(text.as_bytes()).is_ok(), is_read, "{count} of {length}");
+        }
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "\n".repeat(crate::limits::FILE_LINES_MAX + 1)).unwrap();
+        assert!(PropertiesFile::read(file.path()).unwrap_err().contains("lines"));
     }
 
     #[test]

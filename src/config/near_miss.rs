@@ -18,10 +18,14 @@ pub(crate) fn near_miss(given: &str) -> Option<String> {
         return None;
     }
     let typos_max = if typed.len() < LETTERS_FOR_TWO_TYPOS { 1 } else { 2 };
+    let length = typed.chars().count();
     let similar = table::keys().filter_map(|key| {
         let ours = letters(key);
-        let distance = strsim::osa_distance(&typed, &ours);
-        (distance <= typos_max || ours.starts_with(&typed)).then_some((distance, key))
+        let missing = ours.strip_prefix(&typed).map(str::len);
+        // The distance costs the product of the lengths, so it is the last resort.
+        let typos =
+            || (length.abs_diff(ours.len()) <= typos_max).then(|| strsim::osa_distance(&typed, &ours));
+        Some((missing.or_else(|| typos().filter(|typos| *typos <= typos_max))?, key))
     });
     let (_, key) = similar.min()?;
     let meant = variable.map_or_else(|| key.to_owned(), |_| environment::variable(key));

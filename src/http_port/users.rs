@@ -90,7 +90,7 @@ fn parse(request: UserChangeRequest) -> Result<SetUser, String> {
     let (access_key, user, force) = match request {
         UserChangeRequest::Delete { access_key, force } => (access_key, None, force),
         UserChangeRequest::Put { access_key, role, secrets } => {
-            let file = SecretFile::parse("the user", secrets.as_bytes())?;
+            let file = SecretFile::parse_plain("the user", &secrets)?;
             file.check_for_user("the user")?;
             let secrets = file.secrets;
             if secrets.iter().any(|secret| secret.expose().len() > USER_KEY_BYTES_MAX) {

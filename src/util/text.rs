@@ -1,6 +1,7 @@
 //! Text input. Every file that an operator writes is read through this module, so that a BOM, line endings
 //! and invisible characters never change its meaning.
 
+use crate::limits::FILE_LINES_MAX;
 use encoding_rs::UTF_8;
 use std::io::{self, Read};
 use std::path::Path;
@@ -46,11 +47,30 @@ impl Line {
     }
 }
 
-/// Reads the lines of a file. Fails if it is larger than `bytes_max`, or as [`lines`] does.
+/// Reads the lines of a file. Fails if it has more than `bytes_max` or [`FILE_LINES_MAX`], or as [`lines`] does.
 pub(crate) fn read(path: &Path, bytes_max: u64) -> Result<Vec<Line>, String> {
+    let mut lines = Vec::new();
+    read_each(path, bytes_max, |line| {
+        if line.number > FILE_LINES_MAX {
+            return Err(format!(
+                "{} has more than {FILE_LINES_MAX} lines; is it the right file?",
+                path.display()
+            ));
+        }
+        lines.push(line);
+        Ok(())
+    })?;
+    Ok(lines)
+}
+
+/// Like [`read`], for any number of lines.
+pub(crate) fn read_each(
+    path: &Path,
+    bytes_max: u64,
+    take: impl FnMut(Line) -> Result<(), String>,
+) -> Result<(), String> {
     let bytes = std::fs::File::open(path).and_then(|file| read_bounded(file, bytes_max));
-    let source = path.to_string_lossy();
-    lines(&source, &bytes.map_err(|error| super::advice::unreadable(path, &error))?)
+    each_line(&path.to_string_lossy(), &bytes.map_err(|error| super::advice::unreadable(path, &error))?, take)
 }
 
 /// Reads to the end of `file`. Fails if it is larger than `bytes_max`.
@@ -67,6 +87,15 @@ pub(crate) fn read_bounded(file: impl Read, bytes_max: u64) -> io::Result<Vec<u8
 /// # Errors
 /// The file is binary, is UTF-16 without a BOM, or mixes UTF-8 and UTF-16.
 pub(crate) fn lines(source: &str, file: &[u8]) -> Result<Vec<Line>, String> {
+    let mut lines = Vec::new();
+    each_line(source, file, |line| {
+        lines.push(line);
+        Ok(())
+    })?;
+    Ok(lines)
+}
+
+fn each_line(source: &str, file: &[u8], take: impl FnMut(Line) -> Result<(), String>) -> Result<(), String> {
     let (text, _, is_from_lossy_file) = UTF_8.decode(file);
     let source = Rc::from(source);
     let texts = text.split('\n').flat_map(|line| line.strip_suffix('\r').unwrap_or(line).split('\r'));
@@ -76,13 +105,14 @@ pub(crate) fn lines(source: &str, file: &[u8]) -> Result<Vec<Line>, String> {
         source: Rc::clone(&source),
         is_from_lossy_file,
     };
-    let lines: Vec<Line> = (1..).zip(texts).map(line).collect();
+    let mut lines = (1..).zip(texts);
     // What `echo >>` appends to UTF-16 decodes as other characters, and so does its line ending.
     let has_lost_ending = file.ends_with(b"\n") && !text.ends_with('\n');
-    match lines.iter().find(|line| line.text.contains('\0')).or(lines.last().filter(|_| has_lost_ending)) {
-        Some(line) => Err(line.not_text()),
-        None => Ok(lines),
-    }
+    let faulty = match text.contains('\0') {
+        true => lines.clone().find(|(_, text)| text.contains('\0')),
+        false => has_lost_ending.then(|| lines.clone().last()).flatten(),
+    };
+    faulty.map_or_else(|| lines.by_ref().map(&line).try_for_each(take), |faulty| Err(line(faulty).not_text()))
 }
 
 /// Returns whether a character has zero width. These often come with text pasted from a web page or a chat.

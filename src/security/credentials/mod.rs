@@ -17,6 +17,7 @@ pub(crate) mod tls;
 pub(crate) mod tokens;
 mod verifier;
 mod watched;
+mod yaml;
 
 pub use options::{ClientAuth, CredentialOptions, JavaTls, TlsFiles, TlsMode};
 pub use provider::provider;

@@ -1,9 +1,11 @@
 //! Parses a secret file: either one secret per line, or RocketMQ's `tools.yml` or `plain_acl.yml`. Messages never include a
 //! secret.
 
+use super::yaml::{self, YamlError};
 use crate::util::text::{self, Line};
+use std::collections::BTreeMap;
 use storage::user::Secret;
-use yaml_rust2::{Yaml, YamlLoader};
+use yaml_rust2::Yaml;
 
 /// Brokers and clients often have existing secrets, and ACL 1.0 accepts any that is longer than six
 /// characters.
@@ -50,13 +52,24 @@ impl SecretFile {
         Self::parse_with(source, bytes, |line| Label::of(line).filter(|_| !is_of_user(line)))
     }
 
+    /// Parses the secrets in a request, which are one per line.
+    pub(crate) fn parse_plain(source: &str, text: &str) -> Result<Self, String> {
+        let lines = filled_lines(source, text.as_bytes())?;
+        match lines.iter().find(|line| is_yaml_entry(line)) {
+            Some(line) => Err(format!(
+                "line {} of {source} is a key with a value; send only the secret, or let `raft-namesrv users put` read the file",
+                line.number
+            )),
+            None => Self::parse_lines(&lines, Label::of),
+        }
+    }
+
     fn parse_with(
         source: &str,
         bytes: &[u8],
         label_of: impl Fn(&str) -> Option<Label>,
     ) -> Result<Self, String> {
-        let mut lines = text::lines(source, bytes).map_err(with_advice)?;
-        lines.retain(|line| !line.trimmed().is_empty());
+        let lines = filled_lines(source, bytes)?;
         if lines.iter().any(is_yaml_entry) {
             // A single line is treated as a secret, unless it is a complete tools.yml.
             match Self::parse_yaml(source, &lines) {
@@ -64,8 +77,12 @@ impl SecretFile {
                 parsed => return parsed,
             }
         }
+        Self::parse_lines(&lines, label_of)
+    }
+
+    fn parse_lines(lines: &[Line], label_of: impl Fn(&str) -> Option<Label>) -> Result<Self, String> {
         let mut file = Self::default();
-        for line in &lines {
+        for line in lines {
             let mut warn = |text: &str| file.warnings.push(format!("{}: {text}", line.place()));
             let text = line.trimmed();
             // A random secret may start with `//` or `;`, but is not followed by a space.
@@ -137,27 +154,24 @@ impl SecretFile {
             " ".repeat(indent.count()) + line.trimmed()
         };
         let content = lines.iter().map(indented).collect::<Vec<_>>().join("\n");
-        let documents = YamlLoader::load_from_str(&content).map_err(|error| {
-            let line = lines.get(error.marker().line().saturating_sub(1)).or(lines.last());
-            format!(
-                "{source}:{}: invalid YAML; expected `secretKey: VALUE`",
-                line.map_or(1, |line| line.number)
-            )
+        let document = yaml::load(&content).map_err(|YamlError { line, why }| {
+            let line = lines.get(line.saturating_sub(1)).or(lines.last()).map_or(1, |line| line.number);
+            format!("{source}:{line}: {why}; expected `secretKey: VALUE`")
         })?;
+        let written = Written::of(&lines);
         let account = |yaml: &Yaml| {
-            let access_key = yaml_text(&lines, &yaml[ACCESS_KEY]);
+            let access_key = written.text(&yaml[ACCESS_KEY]);
             let name = format!("the account {} in {source}", access_key.as_deref().unwrap_or_default());
-            Account { access_key, parsed: Self::parse_account(&name, &lines, yaml) }
+            Account { access_key, parsed: Self::parse_account(&name, &written, yaml) }
         };
-        let document = documents.first().unwrap_or(&Yaml::BadValue);
         match document[ACCOUNTS].as_vec() {
             Some(listed) => Ok(Self { accounts: listed.iter().map(account).collect(), ..Self::default() }),
-            None => Self::parse_account(source, &lines, document),
+            None => Self::parse_account(source, &written, &document),
         }
     }
 
-    fn parse_account(source: &str, lines: &[&Line], account: &Yaml) -> Result<Self, String> {
-        let value = |key: &str| yaml_text(lines, &account[key]);
+    fn parse_account(source: &str, written: &Written, account: &Yaml) -> Result<Self, String> {
+        let value = |key: &str| written.text(&account[key]);
         let secret = value(SECRET_KEY).ok_or_else(|| {
             format!("{source} has no secretKey with a string value; write `secretKey: \"VALUE\"`")
         })?;
@@ -167,8 +181,7 @@ impl SecretFile {
             return Err(format!("{source} has an accessKey that is no string; write `accessKey: \"NAME\"`"));
         }
         for value in [&secret].into_iter().chain(&access_key) {
-            let line = lines.iter().find(|line| line.text.contains(value)).or(lines.last());
-            line.map(|line| line.check(value)).transpose()?;
+            written.lossy_line.map(|line| line.check(value)).transpose()?;
         }
         Ok(Self { secrets: vec![Secret::new(secret)], access_key, ..Self::default() })
     }
@@ -229,19 +242,39 @@ impl Label {
     }
 }
 
-/// Returns a string, or an integer in plain decimal. YAML versions disagree about other notations, such as 0123.
-fn yaml_text(lines: &[&Line], value: &Yaml) -> Option<String> {
-    match value {
-        Yaml::String(text) => Some(text.clone()),
-        Yaml::Integer(number) => {
-            let words = lines.iter().flat_map(|line| line.trimmed().split_whitespace());
-            let mut forms = words.filter(|word| word.parse() == Ok(*number)).peekable();
-            // The parser does not say which line it is from, so another notation anywhere makes it unclear.
-            Some(number.to_string())
-                .filter(|digits| forms.peek().is_some() && forms.all(|word| word == digits))
+/// What the YAML parser does not tell about how a file's values are written.
+struct Written<'a> {
+    /// For each integer, whether it is always in plain decimal. YAML versions disagree about other notations, such as 0123.
+    is_plain: BTreeMap<i64, bool>,
+    /// The first line with invalid bytes.
+    lossy_line: Option<&'a Line>,
+}
+
+impl<'a> Written<'a> {
+    fn of(lines: &[&'a Line]) -> Self {
+        let mut is_plain = BTreeMap::new();
+        for word in lines.iter().flat_map(|line| line.trimmed().split_whitespace()) {
+            if let Ok(number) = word.parse::<i64>() {
+                *is_plain.entry(number).or_insert(true) &= word == number.to_string();
+            }
         }
-        _ => None,
+        Self { is_plain, lossy_line: lines.iter().copied().find(|line| line.check(&line.text).is_err()) }
     }
+
+    /// Returns a string, or an integer in plain decimal.
+    fn text(&self, value: &Yaml) -> Option<String> {
+        match value {
+            Yaml::String(text) => Some(text.clone()),
+            Yaml::Integer(number) if self.is_plain.get(number) == Some(&true) => Some(number.to_string()),
+            _ => None,
+        }
+    }
+}
+
+fn filled_lines(source: &str, bytes: &[u8]) -> Result<Vec<Line>, String> {
+    let mut lines = text::lines(source, bytes).map_err(with_advice)?;
+    lines.retain(|line| !line.trimmed().is_empty());
+    Ok(lines)
 }
 
 fn with_advice(not_text: String) -> String {

@@ -8,6 +8,7 @@ mod notices;
 mod operators;
 mod peers;
 mod roles;
+mod secrets;
 mod tls;
 
 use crate::client::Client;

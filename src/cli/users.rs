@@ -2,11 +2,12 @@
 
 use super::{Failure, http, one_cluster, output, output::Format, target::Target, token, why};
 use crate::api::{Freshness, UserChangeRequest, UserView, routes};
+use crate::security::credentials::secrets::SecretFile;
 use crate::util::near_miss::near_miss;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use storage::user::{Role, Secret};
+use storage::user::Role;
 
 /// Flags of `users`.
 #[derive(Debug, clap::Args)]
@@ -26,7 +27,7 @@ enum Action {
         /// client (reads), broker (also registers), admin (all of the RocketMQ port) or operator (also all of the HTTP port)
         #[arg(long)]
         role: Role,
-        /// File with the secret key (a second line adds another for rotation), /dev/stdin, or RocketMQ's
+        /// File with the secret key or the user's token (a second line adds another for rotation), /dev/stdin, or RocketMQ's
         /// tools.yml or plain_acl.yml [default: generate one for a new user]
         #[arg(long, value_name = "FILE")]
         secret_from: Option<String>,
@@ -147,8 +148,5 @@ async fn check_is_new(name: &str, at: &str, timeout: Duration) -> Result<(), Fai
 
 /// Reads a user's secrets and returns them one per line.
 fn read_secrets(path: &str, user: &str) -> Result<String, String> {
-    let file = crate::client::read_secrets(path, output::warning)?.of_user(path, Some(user))?;
-    file.check_for_user(path)?;
-    let lines: Vec<_> = file.secrets.iter().map(Secret::expose).collect();
-    Ok(String::from_utf8_lossy(&lines.join(&b'\n')).into_owned())
+    crate::client::read_with(SecretFile::parse_token, path, output::warning)?.for_user(path, user)
 }

@@ -1,7 +1,7 @@
 //! Client credentials and TLS trust.
 
 use crate::remoting::wire::RemotingCommand;
-use crate::security::access::{http_signature, signature};
+use crate::security::access::{http_signature, signature, split_token};
 use crate::security::credentials::TlsFiles;
 use crate::security::credentials::files::{self, Reader};
 use crate::security::credentials::secrets::SecretFile;
@@ -75,7 +75,9 @@ impl ClientCredentials {
     /// Loads the files, and reports ambiguous content through `warn`.
     pub(crate) fn load(&self, warn: fn(&str)) -> Result<Identity, String> {
         let key = self.secret_key_file.as_deref();
-        let key = key.map(|path| first_secret(path, read_secrets(path, warn)?, self.access_key.as_deref()));
+        let key = key.map(|path| {
+            first_secret(path, read_with(SecretFile::parse, path, warn)?, self.access_key.as_deref())
+        });
         let user = match (self.access_key.clone(), key.transpose()?) {
             (Some(user), Some((secret, _))) | (None, Some((secret, Some(user)))) => Some((user, secret)),
             (None, None) => None,
@@ -86,7 +88,7 @@ impl ClientCredentials {
             token.map(|path| first_secret(path, read_with(SecretFile::parse_token, path, warn)?, None));
         let token = token.transpose()?.map(|(token, _)| token);
         let user = user.or_else(|| {
-            let (name, secret) = str::from_utf8(token.as_ref()?.expose()).ok()?.rsplit_once(':')?;
+            let (name, secret) = split_token(str::from_utf8(token.as_ref()?.expose()).ok()?)?;
             Some((name.to_owned(), Secret::new(secret)))
         });
         let config = self.tls_config(warn)?.map(Arc::new);
@@ -115,11 +117,7 @@ impl ClientCredentials {
 }
 
 /// Reads a secrets file, and reports ambiguous content through `warn`.
-pub(crate) fn read_secrets(path: &str, warn: fn(&str)) -> Result<SecretFile, String> {
-    read_with(SecretFile::parse, path, warn)
-}
-
-fn read_with(
+pub(crate) fn read_with(
     parse: fn(&str, &[u8]) -> Result<SecretFile, String>,
     path: &str,
     warn: fn(&str),

@@ -16,7 +16,7 @@ pub(crate) mod upstream;
 
 pub(crate) use error::{CallError, Fate, Symptom};
 pub use identity::ClientCredentials;
-pub(crate) use identity::{Identity, read_secrets};
+pub(crate) use identity::{Identity, read_with};
 pub(crate) use response::HttpResponse;
 pub(crate) use rocketmq::Connection;
 pub(crate) use settings::settings_of;

@@ -6,7 +6,7 @@ use super::error::ApiError;
 use super::lists::Lookup;
 use crate::api::{Freshness, UserChangeRequest, UserView};
 use crate::node::RunningNode;
-use crate::security::access::{AclMode, Credential};
+use crate::security::access::{AclMode, Credential, Proof};
 use crate::security::credentials::secrets::SecretFile;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::command::SetUser;
 use storage::limits::USER_KEY_BYTES_MAX;
-use storage::user::User;
+use storage::user::{Secret, User};
 use storage::{Change, Outcome, RouteInfo};
 use tokio::time::Instant;
 
@@ -57,7 +57,8 @@ pub(super) async fn change(
     Extension(operator): Extension<Operator>,
     Json(request): Json<UserChangeRequest>,
 ) -> Result<Json<Vec<UserView>>, ApiError> {
-    let set = parse(request).map_err(|why| ApiError::refused(StatusCode::BAD_REQUEST, why))?;
+    let set = parse(request, &running.node.table())
+        .map_err(|why| ApiError::refused(StatusCode::BAD_REQUEST, why))?;
     set_user(&running, operator, set).await?;
     Ok(views(&running.node.table()))
 }
@@ -86,7 +87,7 @@ async fn set_user(running: &RunningNode, operator: Operator, set: SetUser) -> Re
     }
 }
 
-fn parse(request: UserChangeRequest) -> Result<SetUser, String> {
+fn parse(request: UserChangeRequest, table: &RouteInfo) -> Result<SetUser, String> {
     let (access_key, user, force) = match request {
         UserChangeRequest::Delete { access_key, force } => (access_key, None, force),
         UserChangeRequest::Put { access_key, role, secrets } => {
@@ -95,6 +96,15 @@ fn parse(request: UserChangeRequest) -> Result<SetUser, String> {
             let secrets = file.secrets;
             if secrets.iter().any(|secret| secret.expose().len() > USER_KEY_BYTES_MAX) {
                 return Err(format!("a secret key must have at most {USER_KEY_BYTES_MAX} bytes"));
+            }
+            let is_token = |secret: &Secret| {
+                let secret = String::from_utf8_lossy(secret.expose());
+                secret.starts_with(&format!("{access_key}:")) || Proof::of_token(&secret, table).is_some()
+            };
+            if secrets.iter().any(is_token) {
+                return Err(
+                    "a secret is a whole token, NAME:SECRET; give only what follows the name".to_owned()
+                );
             }
             (access_key, Some(User { role, secrets }), false)
         }

@@ -5,7 +5,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { focused, inspect, page, row, tab } from './support/browser.js';
+import { focused, inspect, offenses, page, row, tab } from './support/browser.js';
 import { BASE_PORT, BIN, DIR, origin, retry } from './support/cluster.js';
 
 test('a node that enforces its users asks for a token, and shows data only with the right one', async (t) => {
@@ -62,4 +62,15 @@ test('a node that enforces its users asks for a token, and shows data only with 
   await page.getByText('does not know that token').waitFor();
   await page.reload();
   await page.getByText('shows its data only with a token').waitFor();
+
+  const secret = 'open sesame: 芝麻开门';
+  writeFileSync(`${DIR}/secret`, secret, { mode: 0o600 });
+  run('users', 'put', 'viewer', '--role', 'client', '--secret-from', `${DIR}/secret`, ...asOperator);
+  // Playwright's forwarding changes a header's bytes, so this part goes to the node directly.
+  const direct = `http://127.0.0.1:${port + 200}/`;
+  await page.goto(`${direct}#kv`);
+  await enter(`viewer:${secret}`);
+  await row(/made-up-value/);
+  await page.goto('about:blank');
+  offenses.splice(0, Infinity, ...offenses.filter((url) => !url.startsWith(direct)));
 });

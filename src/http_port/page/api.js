@@ -20,8 +20,9 @@ export function useToken(entered) {
   } catch {
     // A browser that refuses storage keeps the token until the next load.
   }
-  // A header cannot hold anything else, and pasting may add invisible characters.
-  token = entered?.replace(/[^!-~]/g, '') ?? '';
+  // Pasting may add invisible characters. A header holds bytes, and a secret may be any text.
+  const text = entered?.replace(/\p{Cc}|^[\s\p{Cf}]+|[\s\p{Cf}]+$/gu, '') ?? '';
+  token = String.fromCharCode(...new TextEncoder().encode(text));
 }
 
 export const hasToken = () => token !== '';

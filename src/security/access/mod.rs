@@ -29,8 +29,7 @@ use std::borrow::Cow;
 use std::net::IpAddr;
 use storage::RouteInfo;
 use storage::command::Name;
-use storage::limits::USER_KEY_BYTES_MAX;
-use storage::user::{Role, Secret};
+use storage::user::{Role, Secret, User};
 use subtle::ConstantTimeEq;
 
 /// RocketMQ's remark for a request without a signature.
@@ -92,10 +91,24 @@ pub(crate) struct Proof<'t> {
 
 impl<'t> Proof<'t> {
     /// Succeeds if a user has this name, and a secret that `is_proven`.
+    ///
+    /// A name may contain colons, so [`split_token`] can take its end for the start of the secret. That proves as much.
     fn find(table: &'t RouteInfo, name: &str, is_proven: impl Fn(&Secret) -> bool) -> Result<Self, Denial> {
-        let (name, user) = table.user(name).ok_or_else(|| Denial::UnknownUser(audit::claimed_name(name)))?;
-        let secret = user.secrets.iter().find(|secret| is_proven(secret)).ok_or(Denial::WrongSignature)?;
-        Ok(Self { name, role: user.role, secret })
+        let prove = |(full, user): (&'t Name, &'t User)| {
+            let rest = full.get(name.len() + 1..);
+            let is_used = |secret: &&Secret| match rest {
+                Some(rest) => is_proven(&Secret::new([rest.as_bytes(), b":", secret.expose()].concat())),
+                None => is_proven(secret),
+            };
+            Some(Self { name: full, role: user.role, secret: user.secrets.iter().find(is_used)? })
+        };
+        let named = table.user(name);
+        let proof =
+            named.and_then(prove).or_else(|| table.users_with_prefix(&format!("{name}:")).find_map(prove));
+        proof.ok_or_else(|| match named {
+            Some(_) => Denial::WrongSignature,
+            None => Denial::UnknownUser(audit::claimed_name(name)),
+        })
     }
 
     fn of_request(command: &RemotingCommand, table: &'t RouteInfo) -> Result<Self, Denial> {
@@ -106,11 +119,15 @@ impl<'t> Proof<'t> {
 
     /// Checks a token of the form `NAME:SECRET`, in which both may contain colons. Compares in constant time.
     pub(crate) fn of_token(token: &str, table: &'t RouteInfo) -> Option<Self> {
-        let colons = token.match_indices(':').take_while(|(at, _)| *at <= USER_KEY_BYTES_MAX);
-        colons.map(|(at, _)| (&token[..at], &token.as_bytes()[at + 1..])).find_map(|(name, sent)| {
-            Self::find(table, name, |secret| secret.expose().ct_eq(sent).into()).ok()
-        })
+        let (name, sent) = split_token(token)?;
+        Self::find(table, name, |secret| secret.expose().ct_eq(sent.as_bytes()).into()).ok()
     }
+}
+
+/// Splits `NAME:SECRET` after the shortest name, so that no part of a secret is sent as the name.
+pub(crate) fn split_token(token: &str) -> Option<(&str, &str)> {
+    let (at, _) = token.match_indices(':').find(|(at, _)| *at > 0)?;
+    Some((&token[..at], &token[at + 1..]))
 }
 
 /// The result of an access check.

@@ -15,6 +15,8 @@ mod provider;
 pub(crate) mod secrets;
 pub(crate) mod tls;
 pub(crate) mod tokens;
+#[cfg(feature = "cli")]
+mod user_secrets;
 mod verifier;
 mod watched;
 mod yaml;

@@ -28,6 +28,8 @@ pub(crate) struct SecretFile {
     pub(crate) access_key: Option<String>,
     /// The accounts of a `plain_acl.yml`. None of their secrets counts until [`SecretFile::of_user`] chooses one.
     accounts: Vec<Account>,
+    /// Whether the secret is the value of a YAML key, so that nothing else can be a part of it.
+    pub(super) is_delimited: bool,
     /// Warnings about ambiguous lines.
     pub(crate) warnings: Vec<String>,
     /// The number of the first line that is plainly a label of the secret beside it.
@@ -48,7 +50,11 @@ impl SecretFile {
 
     /// Parses a file with a token, in which `NAME:SECRET` is no label.
     pub(crate) fn parse_token(source: &str, bytes: &[u8]) -> Result<Self, String> {
-        let is_of_user = |line: &str| line.contains(':') && !line.contains(text::is_blank);
+        let is_of_user = |line: &str| {
+            line.split_once(':').is_some_and(|(name, secret)| {
+                !name.contains(text::is_blank) && !secret.starts_with(text::is_blank)
+            })
+        };
         Self::parse_with(source, bytes, |line| Label::of(line).filter(|_| !is_of_user(line)))
     }
 
@@ -183,7 +189,7 @@ impl SecretFile {
         for value in [&secret].into_iter().chain(&access_key) {
             written.lossy_line.map(|line| line.check(value)).transpose()?;
         }
-        Ok(Self { secrets: vec![Secret::new(secret)], access_key, ..Self::default() })
+        Ok(Self { secrets: vec![Secret::new(secret)], access_key, is_delimited: true, ..Self::default() })
     }
 
     /// Checks the secrets of a user who is about to be stored. A label would be a secret that anyone can guess.
@@ -192,8 +198,19 @@ impl SecretFile {
             Some(line) => Err(format!(
                 "line {line} of {source} has a label, which would be part of a secret; write only the secret on its line"
             )),
-            None => self.check(source, USER_SECRET_BYTES_MIN),
+            None => self.check_secrets(source),
         }
+    }
+
+    /// Checks that a user's secrets are long enough, and work in a token.
+    pub(super) fn check_secrets(&self, source: &str) -> Result<(), String> {
+        if self.secrets.iter().any(|secret| !fits_a_token(&String::from_utf8_lossy(secret.expose()))) {
+            return Err(format!(
+                "{source} has a secret with a control character, or a blank at its start or end, so it could not be a \
+                 token; remove that, or choose another secret"
+            ));
+        }
+        self.check(source, USER_SECRET_BYTES_MIN)
     }
 
     /// Checks that there is one secret, or two during a rotation, and that each is at least `bytes_min` long.
@@ -213,14 +230,14 @@ impl SecretFile {
 
 /// A line that has the form of a section header, a comment or `key=value`.
 #[derive(PartialEq)]
-enum Label {
+pub(super) enum Label {
     /// A chosen password can look the same.
     Possible,
     Certain,
 }
 
 impl Label {
-    fn of(line: &str) -> Option<Self> {
+    pub(super) fn of(line: &str) -> Option<Self> {
         let line = text::ascii_punctuation(line);
         let is_words = |text: &str| {
             text.starts_with(char::is_alphabetic)
@@ -269,6 +286,10 @@ impl<'a> Written<'a> {
             _ => None,
         }
     }
+}
+
+fn fits_a_token(secret: &str) -> bool {
+    text::trim(secret) == secret && !secret.contains(char::is_control)
 }
 
 fn filled_lines(source: &str, bytes: &[u8]) -> Result<Vec<Line>, String> {

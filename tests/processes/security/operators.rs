@@ -142,7 +142,7 @@ fn five_commands_give_an_enforced_cluster_and_each_person_one_credential() {
         shown += &quietly(&format!("{line} {at} {ops}"));
     }
     shown.extend(nodes.iter().flat_map(Node::logged));
-    assert!(shown.contains("viewer:…?") && !shown.contains(&secret[..16]), "{shown}");
+    assert!(shown.contains("viewer?") && !shown.contains(&secret[..16]), "{shown}");
 }
 
 #[test]

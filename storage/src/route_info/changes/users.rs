@@ -17,6 +17,11 @@ impl RouteInfo {
         self.users.iter()
     }
 
+    /// Returns the users whose access keys start with `prefix`.
+    pub fn users_with_prefix<'t>(&'t self, prefix: &str) -> impl Iterator<Item = (&'t Name, &'t User)> {
+        self.users.range(Name::from(prefix)..).take_while(move |(name, _)| name.starts_with(prefix))
+    }
+
     /// Returns the number of users.
     #[must_use]
     pub fn user_count(&self) -> usize {

@@ -151,6 +151,11 @@ fn follow_the_runbook(former: Option<&str>) {
                 killed.start_with(former.filter(|_| leading > at).map_or_else(program, command_for)),
             );
             all_ready(&nodes);
+            until("each build answers the other's relayed queries", || {
+                nodes
+                    .iter()
+                    .all(|node| node.get("/api/v1/cluster/topics").body.matches("\"answer\"").count() == 3)
+            });
             // Both builds must compute the same hash, which can only be compared between writes.
             writer.assert_nothing_is_lost(&nodes);
             until_states_are_equal(&nodes);

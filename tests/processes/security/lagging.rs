@@ -5,15 +5,15 @@ use super::{Files, connect, signed, words};
 use crate::client::registration;
 use crate::cluster::partitions::{behind_proxies, partition};
 use crate::operator::until_exits;
-use crate::process::{Node, SLOW_ELECTIONS, failure_of, leader, status, stdout_of, until};
+use crate::process::{Node, PATIENCE, STABLE, failure_of, leader, status, stdout_of, until};
 use crate::tcp_proxy::State;
-use std::io::Write;
+use std::io::{BufRead, BufReader, Write};
 
 #[test]
 fn withdrawn_operator_changes_nothing_through_a_node_that_lags() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
-    let (nodes, proxies) = behind_proxies(dir.path(), &[&[UNTRUSTING], SLOW_ELECTIONS].concat());
+    let (nodes, proxies) = behind_proxies(dir.path(), &[&[UNTRUSTING], STABLE].concat());
     let (current, behind) = (&nodes[leader(&nodes)], (leader(&nodes) + 1) % 3);
     let by_first = format!("--http {} {}", current.http(), first_token(files, current));
     let put = |name: &str, role: &str, secret: &str| {
@@ -84,7 +84,7 @@ fn relayed(node: &Node, path: &str, token: &str) -> Vec<(bool, Option<String>)> 
 fn members_judge_the_caller_of_a_node_that_lags() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
-    let (nodes, proxies) = behind_proxies(dir.path(), &[&[UNTRUSTING], crate::process::STABLE].concat());
+    let (nodes, proxies) = behind_proxies(dir.path(), &[&[UNTRUSTING], STABLE].concat());
     let (current, behind) = (&nodes[leader(&nodes)], (leader(&nodes) + 1) % 3);
     let (lagging, by_first) =
         (&nodes[behind], format!("--http {} {}", current.http(), first_token(files, current)));
@@ -110,6 +110,29 @@ fn members_judge_the_caller_of_a_node_that_lags() {
         until(path, || relayed(lagging, path, token) == only_its_own);
         until(path, || relayed(lagging, path, &staying) == all);
     }
+}
+
+#[test]
+fn watch_gets_nothing_that_follows_its_withdrawal_when_its_node_catches_up() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let (nodes, proxies) = behind_proxies(dir.path(), &[&[UNTRUSTING], STABLE].concat());
+    let (current, behind) = (&nodes[leader(&nodes)], (leader(&nodes) + 1) % 3);
+    let by_first = format!("--http {} {}", current.http(), first_token(files, current));
+    let secret = files.write("secret", "sesame-broker");
+    until_exits(0, &format!("users put broker --role broker --secret-from {secret} {by_first}"));
+    let mut watch = BufReader::new(std::net::TcpStream::connect(nodes[behind].http()).unwrap());
+    watch.get_ref().set_read_timeout(Some(PATIENCE)).unwrap();
+    write!(watch.get_mut(), "GET /api/v1/watch HTTP/1.0\r\nHost: localhost\r\n\r\n").unwrap();
+    assert!((&mut watch).lines().any(|line| line.unwrap() == "event: start"));
+
+    proxies[&behind].set(State::Blocked);
+    until_exits(0, &format!("settings set aclMode enforce {by_first}"));
+    let mut broker = connect(current);
+    broker.call_ok(&signed(registration("a", "0", "10.0.0.1:10911", &["payroll", "u"]), "broker"));
+    proxies[&behind].set(State::Open);
+    let events = std::io::read_to_string(watch).unwrap();
+    assert!(!events.contains("payroll"), "{events}");
 }
 
 #[test]

@@ -29,6 +29,7 @@ const EFFECTS: &[&str] = &[
     "single-topic registration",
     "old table under a new version",
     "topic changes under a hung leader",
+    "edited settings",
     "repeated change of members",
     "refusal by a drained node",
 ];

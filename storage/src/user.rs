@@ -73,3 +73,9 @@ pub struct User {
     /// One secret key, or two during rotation. Not hashed, because verifying an HMAC requires the key itself.
     pub secrets: Vec<Secret>,
 }
+
+impl User {
+    pub(crate) fn is_operator(&self) -> bool {
+        self.role == Role::Operator
+    }
+}

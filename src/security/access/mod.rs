@@ -203,9 +203,7 @@ fn verdict_on_strangers(policy: &AccessPolicy, table: &RouteInfo) -> Verdict {
         // Below cluster version 10, `enforce` needs a user, as it did when such data was written.
         AclMode::Enforce if table.access_policy().is_some() || table.user_count() > 0 => Verdict::Refused,
         // An operator is needed for the HTTP port, and is no sign that brokers should sign.
-        AclMode::Warn if table.users().any(|(_, user)| user.role != Role::Operator) => {
-            Verdict::WouldBeRefused
-        }
+        AclMode::Warn if table.user_count() > table.operator_count() => Verdict::WouldBeRefused,
         _ => Verdict::Allowed,
     }
 }

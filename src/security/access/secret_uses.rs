@@ -20,11 +20,13 @@ impl SecretUses {
             *last = unix_ms;
             return;
         }
-        all.retain(|name, uses| {
-            uses.retain(|(used, _)| table.user(name).is_some_and(|(_, user)| user.secrets.contains(used)));
-            !uses.is_empty()
-        });
-        all.entry(proof.name.clone()).or_default().push((proof.secret.clone(), unix_ms));
+        // Deleted users are swept only once they are the majority, so that a sweep pays for itself.
+        if all.len() > 2 * table.user_count() {
+            all.retain(|name, _| table.user(name).is_some());
+        }
+        let uses = all.entry(proof.name.clone()).or_default();
+        uses.retain(|(used, _)| table.user(proof.name).is_some_and(|(_, user)| user.secrets.contains(used)));
+        uses.push((proof.secret.clone(), unix_ms));
     }
 
     /// Returns, for each user of `table`, the last use of each of its secrets, in their order.
@@ -38,5 +40,49 @@ impl SecretUses {
                 (name.clone(), user.secrets.iter().map(|secret| last(name, secret)).collect())
             })
             .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use storage::command::{Change, Origin, SetUser};
+    use storage::user::{Role, User};
+    use storage::{ClusterVersion, Command, LogId};
+
+    fn apply(table: &mut RouteInfo, change: Change) {
+        let index = table.revision().map_or(1, |id| id.index + 1);
+        table.apply_entry(LogId { term: 1, index }, &[Command { origin: Origin::default(), change }]);
+    }
+
+    fn set(table: &mut RouteInfo, name: &str, secret: Option<&str>) {
+        let user = secret.map(|secret| User { role: Role::Client, secrets: vec![Secret::new(secret)] });
+        apply(table, Change::SetUser(SetUser { access_key: name.into(), user, force: true }));
+    }
+
+    fn put_and_use(uses: &SecretUses, table: &mut RouteInfo, name: &str, secret: &str) {
+        set(table, name, Some(secret));
+        let (name, user) = table.user(name).unwrap();
+        uses.note(Proof { name, role: user.role, secret: &user.secrets[0] }, table, 7);
+    }
+
+    #[test]
+    fn first_use_seldom_visits_other_users_and_memory_stays_bounded() {
+        let (uses, mut table) = (SecretUses::default(), RouteInfo::default());
+        apply(&mut table, Change::RaiseClusterVersion(ClusterVersion::SIXTH));
+        for name in ["a", "b", "deleted"] {
+            put_and_use(&uses, &mut table, name, "first");
+        }
+        set(&mut table, "deleted", None);
+        put_and_use(&uses, &mut table, "a", "second");
+        assert!(uses.0.lock().contains_key("deleted"), "one deleted user is not worth a sweep");
+        for number in 0..100 {
+            let name = format!("passing-{number}");
+            put_and_use(&uses, &mut table, &name, "first");
+            put_and_use(&uses, &mut table, "a", &name);
+            set(&mut table, &name, None);
+        }
+        assert!(uses.0.lock().values().flatten().count() <= 7);
+        assert_eq!(uses.of_users(&table), [("a".into(), vec![Some(7)]), ("b".into(), vec![Some(7)])].into());
     }
 }

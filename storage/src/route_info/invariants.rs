@@ -25,6 +25,9 @@ impl RouteInfo {
         self.check_groups()?;
         self.check_other_tables()?;
         self.check_bytes()?;
+        if self.operators != self.users.values().filter(|user| user.is_operator()).count() {
+            return Err("the cached number of operators differs from the users".into());
+        }
         self.check_versions()
     }
 

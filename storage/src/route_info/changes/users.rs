@@ -28,6 +28,12 @@ impl RouteInfo {
         self.users.len()
     }
 
+    /// Returns the number of users with the role `operator`.
+    #[must_use]
+    pub fn operator_count(&self) -> usize {
+        self.operators
+    }
+
     pub(in crate::route_info) fn user_changes(&self, set: &SetUser) -> bool {
         let keeps_last = set.user.is_none() && self.users.len() == 1 && !set.force;
         !keeps_last && self.users.get(&set.access_key) != set.user.as_ref()
@@ -36,10 +42,12 @@ impl RouteInfo {
     pub(in crate::route_info) fn set_user(&mut self, set: &SetUser, events: &mut Vec<Event>) -> Outcome {
         let changed = self.user_changes(set);
         if changed {
-            match &set.user {
+            let former = match &set.user {
                 Some(user) => self.users.insert(set.access_key.clone(), user.clone()),
                 None => self.users.remove(&set.access_key),
             };
+            self.operators += usize::from(set.user.as_ref().is_some_and(User::is_operator));
+            self.operators -= usize::from(former.as_ref().is_some_and(User::is_operator));
             let role = set.user.as_ref().map(|user| user.role);
             events.push(Event::UserChanged { access_key: set.access_key.clone(), role });
         }

@@ -249,6 +249,7 @@ impl RouteInfo {
             queue_data: _,
             // Derived from the others.
             kv_bytes: _,
+            operators: _,
             state_bytes: _,
             topic_changes: _,
         } = self;

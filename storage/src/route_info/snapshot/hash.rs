@@ -210,6 +210,7 @@ impl RouteInfo {
             revision: _,
             // Derived from the others.
             kv_bytes: _,
+            operators: _,
             state_bytes: _,
             topic_changes: _,
         } = self;

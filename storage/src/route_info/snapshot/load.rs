@@ -288,7 +288,10 @@ impl Loader {
             Record::Suspension(broker, origin) => append(&mut state.suspensions, broker, origin),
             Record::AddressView(name, view) => append(&mut state.views, name, view),
             Record::History(record) => state.history.push(record),
-            Record::User(key, user) => append(&mut state.users, key, user),
+            Record::User(key, user) => {
+                state.operators += usize::from(user.is_operator());
+                append(&mut state.users, key, user)
+            }
             Record::Retired(node, successor) => append(&mut state.retired, node, successor),
             Record::Acknowledged(key, until) => append(&mut state.acknowledged, key, until),
             _ => false,

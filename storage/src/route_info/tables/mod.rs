@@ -185,6 +185,8 @@ pub struct RouteInfo {
     pub(super) retired: OrdMap<u64, Option<u64>>,
     /// Access key → user.
     pub(super) users: OrdMap<Name, User>,
+    /// Derived: the number of users with the role `operator`.
+    pub(super) operators: usize,
     /// Broker name → the controller's state.
     pub(super) controlled: OrdMap<Name, Arc<ControlledGroup>>,
     /// Controlled broker name → see [`RouteInfo::election_offset`].

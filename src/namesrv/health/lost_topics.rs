@@ -44,11 +44,15 @@ impl LostTopicsMemory {
         if entry.replaced {
             return self.forget();
         }
-        if !entry.events.iter().any(|event| matches!(event, Event::NameGone { .. })) {
+        let known = Arc::clone(&self.0.lock());
+        let matters = |event: &Event| match event {
+            Event::BrokerRegistered { broker, .. } => known.left_at.contains_key(broker),
+            other => matches!(other, Event::NameGone { .. }),
+        };
+        if !entry.events.iter().any(matters) {
             return;
         }
         let lost = lost_names(now, unix_ms);
-        let known = Arc::clone(&self.0.lock());
         let mut outage = Outage::of(entry, before, now);
         let mut left_at = known.left_at.clone();
         left_at.extend(outage.brokers.iter().map(|broker| (broker.clone(), outage.index)));
@@ -166,7 +170,10 @@ impl Routeless {
                     incomplete.remove(broker);
                 }
             }
-            let topics = outage.topics.iter().filter(|(topic, _)| table.topic_row(topic).is_none());
+            let lasts = |host: &u32| found.brokers.get(first + *host as usize).is_some_and(Option::is_some);
+            let topics = outage.topics.iter();
+            let topics =
+                topics.filter(|(topic, hosts)| hosts.iter().any(lasts) && table.topic_row(topic).is_none());
             found.departures.extend(topics.map(|(topic, hosts)| Departure {
                 topic: topic.clone(),
                 first,
@@ -240,5 +247,48 @@ impl LostTopics {
         let bound = if self.incomplete { "at least " } else { "" };
         (self.topics.count > 0)
             .then(|| format!("{bound}{} without a route", counted(self.topics.count, "topic")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use storage::command::{Cause, Origin, QueueConfig, Registration, Removal, RemoveBrokers, TopicConfig};
+    use storage::{Change, ClusterVersion, Command, Position};
+
+    fn register(broker: &str) -> Change {
+        let queues = QueueConfig { read: 4, write: 4, perm: 6, sys_flag: 0 };
+        let topics = [format!("only-{broker}"), "shared".to_owned()]
+            .map(|topic| TopicConfig { topic: topic.into(), queues });
+        let master = Registration::of_master("c".into(), broker.into(), format!("{broker}:1").into());
+        Change::RegisterBroker(Box::new(Registration { topics: topics.into(), ..master }))
+    }
+
+    #[test]
+    fn outage_is_forgotten_once_its_brokers_have_returned() {
+        let (memory, mut table) = (LostTopicsMemory::default(), RouteInfo::default());
+        let mut apply = |change| {
+            let before = table.clone();
+            let id = LogId { term: 1, index: table.revision().map_or(1, |id| id.index + 1) };
+            let events = table.apply_entry(id, &[Command { origin: Origin::default(), change }]).events;
+            let entry = AppliedEntry { id, events, origins: Vec::new(), replay: false, replaced: false };
+            memory.observe(&entry, &before, &table, 0);
+            memory.current(&table, 0).topics(None, |_| true).cloned().collect::<Vec<_>>()
+        };
+        for change in [Change::RaiseClusterVersion(ClusterVersion::SIXTH), register("a"), register("b")] {
+            apply(change);
+        }
+        let brokers = [("a", 2), ("b", 3)].map(|(broker, index)| Removal {
+            cluster: "c".into(),
+            broker: broker.into(),
+            address: format!("{broker}:1").into(),
+            incarnation: Some(Position { index, number: 0 }),
+            cause: Cause::Disconnected,
+        });
+        let outage = Change::RemoveBrokers(RemoveBrokers { brokers: brokers.into(), decided_in_term: None });
+        assert_eq!(apply(outage), ["only-a", "only-b", "shared"]);
+        assert_eq!(apply(register("a")), ["only-b"]);
+        assert!(apply(register("b")).is_empty());
+        assert!(memory.0.lock().outages.is_empty());
     }
 }

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use raft::util::spawn;
 use serde::Serialize;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -23,10 +24,10 @@ pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a response whose size is known in advance waits for the budget.
 const BUDGET_WAIT: Duration = Duration::from_millis(2500);
 
-/// Builds and encodes a document when it is its turn among the reports.
+/// Builds and encodes a document on a thread for reports.
 pub(super) async fn json<T: Serialize>(build: impl FnOnce() -> T + Send + 'static) -> Response {
     let response = raft::util::report(|| Json(build()).into_response()).await;
-    response.map_err(aborted).into_response()
+    response.map_err(unserved).into_response()
 }
 
 /// Like [`json`], for a document that can be a large part of the state. It is charged before `encode` runs.
@@ -44,7 +45,7 @@ pub(super) async fn precharged_json(
         charge.shrink_to(bytes.len());
         Ok::<_, serde_json::Error>((Bytes::from(bytes.into_boxed_slice()), charge))
     });
-    let (bytes, charge) = encoded.await.map_err(aborted)?.map_err(aborted)?;
+    let (bytes, charge) = encoded.await.map_err(unserved)?.map_err(aborted)?;
     Ok(with_body([(header::CONTENT_TYPE, "application/json")].into_response(), bytes, charge))
 }
 
@@ -93,6 +94,14 @@ fn in_pieces(bytes: Bytes) -> Body {
 
 fn busy() -> ApiError {
     let why = "this node's unsent replies have reached unsentRepliesBytesMax; try again, or ask another node";
+    ApiError::refused(StatusCode::SERVICE_UNAVAILABLE, why.to_owned())
+}
+
+fn unserved(error: io::Error) -> ApiError {
+    if error.kind() != io::ErrorKind::ResourceBusy {
+        return aborted(error);
+    }
+    let why = "too many lists and reports are waiting at this node; try again, or ask another node";
     ApiError::refused(StatusCode::SERVICE_UNAVAILABLE, why.to_owned())
 }
 

@@ -105,6 +105,7 @@ struct Warnings {
     broken_frame: WarnLimit,
     proxy: WarnLimit,
     tls: WarnLimit,
+    crowd: WarnLimit,
     refused: WarnLimit,
     busy: WarnLimit,
     slow_reader: WarnLimit,

@@ -38,6 +38,11 @@ pub trait ClientStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {
     fn is_closed_by_peer(&self) -> bool {
         false
     }
+
+    /// Completes once the peer's close has arrived, even behind unread data. Never, where that cannot be known.
+    fn closed_by_peer(&self) -> impl Future<Output = ()> + Send {
+        std::future::pending()
+    }
 }
 
 impl ClientStream for TcpStream {
@@ -66,6 +71,12 @@ impl ClientStream for TcpStream {
     fn is_closed_by_peer(&self) -> bool {
         use rustix::event::{PollFd, PollFlags, Timespec, poll};
         poll(&mut [PollFd::new(self, PollFlags::RDHUP)], Some(&Timespec::default())) == Ok(1)
+    }
+
+    /// Every interest in input includes the close. The socket is not registered for urgent data, so nothing else ends this wait.
+    #[cfg(target_os = "linux")]
+    async fn closed_by_peer(&self) {
+        let _ = self.ready(tokio::io::Interest::PRIORITY).await;
     }
 }
 
@@ -126,4 +137,25 @@ fn set_keepalive(stream: &TcpStream, settings: &DeadPeer) -> io::Result<()> {
         socket.set_tcp_user_timeout(Some(settings.user_timeout))?;
     }
     Ok(())
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+    use tokio::io::AsyncWriteExt;
+    use tokio::net::TcpListener;
+
+    #[tokio::test]
+    async fn close_is_noticed_behind_unread_data_and_data_is_no_close() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (server, _) = listener.accept().await.unwrap();
+        client.write_all(b"alert").await.unwrap();
+        server.readable().await.unwrap();
+        let mut closed = std::pin::pin!(server.closed_by_peer());
+        assert!(closed.as_mut().now_or_never().is_none());
+        drop(client);
+        closed.await;
+    }
 }

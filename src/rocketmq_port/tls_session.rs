@@ -4,7 +4,7 @@
 //! detection and draining work as they do without TLS.
 
 use bytes::{Buf, Bytes, BytesMut};
-use rustls::{ServerConfig, ServerConnection};
+use rustls::{ProtocolVersion, ServerConfig, ServerConnection};
 use std::io::{self, BufRead, ErrorKind, IoSlice, Read, Write};
 use std::sync::Arc;
 
@@ -47,9 +47,11 @@ impl TlsSession {
         self.has_handshake_step
     }
 
-    /// Whether the client's first message has been processed.
-    pub(super) fn is_answered(&self) -> bool {
-        self.connection.protocol_version().is_some()
+    /// Whether the server has signed, which is the expensive step. In TLS 1.3, it may first ask for another hello.
+    pub(super) fn has_signed(&self) -> bool {
+        self.connection.protocol_version().is_some_and(|version| {
+            version != ProtocolVersion::TLSv1_3 || self.connection.negotiated_key_exchange_group().is_some()
+        })
     }
 
     /// Whether a read can make progress without new input.

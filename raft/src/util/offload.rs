@@ -3,22 +3,21 @@
 //! On a single-threaded runtime, as in the simulation, all work runs inline. That keeps the order of events
 //! deterministic.
 
-use super::threads::{self, Output, Work, erase, restore, try_thread};
-use super::{niceness, set_niceness};
+use super::pool::{Pool, Side, Step};
+use super::threads::{self, Output, Work, erase, restore};
 use std::io;
 use std::iter::Sum;
 use std::ops::Add;
-use std::panic::catch_unwind;
-use std::sync::OnceLock;
-use std::thread::available_parallelism;
-use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::oneshot;
 
-const POOL_THREADS_MAX: usize = 8;
 /// About a tenth of the CPU under contention.
 const LOW_NICENESS: i32 = 10;
-/// A thread finds its next work ready, and need not wait for an async thread to hand it over.
-const TURNS_PER_THREAD: usize = 2;
+
+// The whole process shares these. A client cannot send without the work of the first, so that is not niced.
+static CLIENT: Pool = Pool::new("client-work", 2, None, Some(Side::Left));
+static LOW: Pool = Pool::new("background", 1, Some(LOW_NICENESS), None);
+static REPORT: Pool = Pool::new("reports", 1, Some(LOW_NICENESS), None);
 
 /// An estimate of CPU time. The unit is the time to copy one byte.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -71,72 +70,67 @@ impl Sum for Cost {
     }
 }
 
-/// Where offloaded work runs. All but `Normal` are small pools that the whole process shares. Each has its own queue,
-/// so no kind of work waits behind another.
+/// Where the node's own work runs. It runs even if its caller has left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Priority {
     /// On a thread of its own: for I/O, and for work that a commit is waiting for.
     Normal,
-    /// On up to half of the cores: for TLS handshakes and large routes, without which a client cannot send.
-    Client,
-    /// On niced threads: for writes on their way to the log, and for the node's own jobs.
+    /// On a few niced threads: for commands on their way to the log, and for background jobs.
     Low,
-    /// On other niced threads: for lists and reports.
-    Report,
 }
 
-impl Priority {
-    fn pool(self) -> Option<&'static Pool> {
-        static CLIENT: Pool = Pool::new("client-work", 2, None);
-        static LOW: Pool = Pool::new("background", 1, Some(LOW_NICENESS));
-        static REPORT: Pool = Pool::new("reports", 1, Some(LOW_NICENESS));
-        match self {
-            Self::Normal => None,
-            Self::Client => Some(&CLIENT),
-            Self::Low => Some(&LOW),
-            Self::Report => Some(&REPORT),
-        }
-    }
-
-    /// Waits until the pool can soon begin more work. Callers are served in order, and one that gives up has cost the
-    /// pool nothing. Work that is offloaded without a turn goes ahead of those who wait here.
-    pub async fn turn(self) -> Turn {
-        let permit = match self.pool().filter(|_| !runs_all_inline()) {
-            Some(pool) => pool.turns().acquire().await.ok(),
-            None => None,
-        };
-        Turn { priority: self, permit }
-    }
+/// Where the work of a request waits for a thread. No queue waits behind another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Queue {
+    /// TLS handshakes. In a crowd, the newest goes first.
+    Handshakes,
+    /// Large routes.
+    Routes,
+    /// Registrations, and the plans of operators' commands.
+    Writes,
+    /// Lists and reports.
+    Reports,
 }
 
-/// The right to hand one piece of work to a pool.
-#[derive(Debug)]
-pub struct Turn {
-    priority: Priority,
-    permit: Option<SemaphorePermit<'static>>,
-}
-
-impl Turn {
-    /// Like [`offload`]. The turn ends with the work, even if the caller has left.
+impl Queue {
+    /// Like [`offload`], but work that has not begun is withdrawn when the future is dropped.
     ///
     /// # Errors
-    /// See [`offload`].
+    /// `ResourceBusy` if the queue is full, and otherwise see [`offload`].
     pub async fn run<T: Send + 'static>(
         self,
+        step: Step,
         cost: Cost,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<T> {
-        let Self { priority, permit } = self;
-        offload(cost, priority, move || {
-            let _permit = permit;
-            work()
-        })
-        .await
+        if runs_inline(cost) {
+            return Ok(work());
+        }
+        restore(hand_over(cost, Place::Request(self, step), erase(work)).await?)
     }
 }
 
-fn runs_all_inline() -> bool {
-    Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread
+#[derive(Clone, Copy)]
+enum Place {
+    Own(Priority),
+    Request(Queue, Step),
+}
+
+impl Place {
+    fn in_pool(self) -> Option<(&'static Pool, Side, Step)> {
+        Some(match self {
+            Self::Own(Priority::Normal) => return None,
+            Self::Own(Priority::Low) => (&LOW, Side::Left, Step::Later),
+            Self::Request(Queue::Writes, step) => (&LOW, Side::Right, step),
+            Self::Request(Queue::Handshakes, step) => (&CLIENT, Side::Left, step),
+            Self::Request(Queue::Routes, step) => (&CLIENT, Side::Right, step),
+            Self::Request(Queue::Reports, step) => (&REPORT, Side::Left, step),
+        })
+    }
+}
+
+fn runs_inline(cost: Cost) -> bool {
+    !cost.is_high() || Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread
 }
 
 /// Runs `work` inline if it is cheap, and otherwise on another thread. While no thread can be started, work of
@@ -149,17 +143,27 @@ pub async fn offload<T: Send + 'static>(
     priority: Priority,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<T> {
-    if !cost.is_high() || runs_all_inline() {
+    if runs_inline(cost) {
         return Ok(work());
     }
-    restore(hand_over(cost, priority, erase(work)).await?)
+    restore(hand_over(cost, Place::Own(priority), erase(work)).await?)
 }
 
-async fn hand_over(cost: Cost, priority: Priority, work: Work) -> io::Result<Output> {
+async fn hand_over(cost: Cost, place: Place, work: Work) -> io::Result<Output> {
     let span = tracing::Span::current();
     let work: Work = Box::new(move || span.in_scope(work));
-    if let Some(pool) = priority.pool().and_then(Pool::runtime) {
-        return pool.spawn(async move { work() }).await.map_err(io::Error::other);
+    if let Some((pool, side, step)) = place.in_pool().filter(|(pool, ..)| pool.start()) {
+        let (sender, result) = oneshot::channel();
+        let job = Box::new(move || drop(sender.send(work())));
+        let queued = pool.push(side, step, job).ok_or(io::ErrorKind::ResourceBusy)?;
+        let _withdraws = match place {
+            Place::Request(..) => Some(queued),
+            Place::Own(_) => {
+                std::mem::forget(queued);
+                None
+            }
+        };
+        return result.await.map_err(|_| io::Error::other("the work panicked"));
     }
     if cost == Cost::HIGH {
         return threads::run(work).await;
@@ -189,65 +193,22 @@ pub async fn background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'st
     offload(Cost::HIGH, Priority::Low, work).await
 }
 
-/// Builds a list or a report when it is the caller's turn.
+/// Builds a list or a report, unless the caller leaves first.
 ///
 /// # Errors
-/// The work panicked.
+/// See [`Queue::run`].
 pub async fn report<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
-    Priority::Report.turn().await.run(Cost::HIGH, work).await
-}
-
-/// Threads that start with their first work.
-struct Pool {
-    name: &'static str,
-    cores_per_thread: usize,
-    niceness: Option<i32>,
-    runtime: OnceLock<Runtime>,
-    turns: OnceLock<Semaphore>,
-}
-
-impl Pool {
-    const fn new(name: &'static str, cores_per_thread: usize, niceness: Option<i32>) -> Self {
-        Self { name, cores_per_thread, niceness, runtime: OnceLock::new(), turns: OnceLock::new() }
-    }
-
-    fn threads(&self) -> usize {
-        (available_parallelism().map_or(1, usize::from) / self.cores_per_thread).clamp(1, POOL_THREADS_MAX)
-    }
-
-    fn turns(&self) -> &Semaphore {
-        self.turns.get_or_init(|| Semaphore::new(self.threads() * TURNS_PER_THREAD))
-    }
-
-    /// Returns `None` while the threads cannot be started.
-    fn runtime(&'static self) -> Option<&'static Runtime> {
-        if let Some(runtime) = self.runtime.get() {
-            return Some(runtime);
-        }
-        try_thread().ok()?;
-        let (name, threads, wanted) = (self.name, self.threads(), self.niceness);
-        let start = || {
-            Builder::new_multi_thread()
-                .worker_threads(threads)
-                .thread_name(name)
-                // Never raise the priority of a process that already has a higher niceness.
-                .on_thread_start(move || wanted.into_iter().for_each(|n| set_niceness(n.max(niceness()))))
-                .build()
-        };
-        // Tokio panics if a worker does not start.
-        if let Err(second) = self.runtime.set(catch_unwind(start).ok()?.ok()?) {
-            second.shutdown_background();
-        }
-        self.runtime.get()
-    }
+    Queue::Reports.run(Step::First, Cost::HIGH, work).await
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::util::niceness;
     use futures_util::FutureExt;
-    use std::sync::Arc;
+    use std::sync::{Arc, mpsc};
     use std::thread;
+    use std::time::Duration;
 
     #[tokio::test(flavor = "multi_thread")]
     #[cfg_attr(not(target_os = "linux"), ignore = "needs a niceness per thread")]
@@ -271,31 +232,46 @@ mod tests {
         assert_ne!(runs_on(Cost::parse(32 << 10) + Cost::rows(1)).await, own);
     }
 
+    /// The caller stands for a task on a saturated thread: it is polled once, and then not for a long time.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn queued_work_is_done_without_help_from_its_caller() {
+        for queue in [Queue::Handshakes, Queue::Routes, Queue::Writes, Queue::Reports] {
+            let (done, all_done) = mpsc::channel();
+            let job =
+                |done: mpsc::Sender<()>| Box::pin(queue.run(Step::First, Cost::HIGH, move || done.send(())));
+            let mut callers: Vec<_> = (0..100).map(|_| job(done.clone())).collect();
+            callers.iter_mut().for_each(|caller| drop(caller.now_or_never()));
+            assert!((0..100).all(|_| all_done.recv_timeout(Duration::from_secs(60)).is_ok()), "{queue:?}");
+        }
+    }
+
     #[tokio::test(flavor = "multi_thread")]
     async fn reports_hold_up_no_other_work_and_are_not_begun_for_a_caller_that_left() {
         let gate = Arc::new(tokio::sync::RwLock::new(()));
         let closed = gate.write().await;
-        let mut running = Vec::new();
-        for _ in 0..Priority::Report.pool().unwrap().threads() * TURNS_PER_THREAD {
-            let (turn, gate) = (Priority::Report.turn().await, Arc::clone(&gate));
-            let wait = move || {
-                while gate.try_read().is_err() {
-                    thread::yield_now()
-                }
-            };
-            running.push(tokio::spawn(turn.run(Cost::HIGH, wait)));
+        let wait = |gate: Arc<tokio::sync::RwLock<()>>| Box::pin(report(move || drop(gate.blocking_read())));
+        // More than the pool has threads.
+        let mut running: Vec<_> = (0..20).map(|_| wait(Arc::clone(&gate))).collect();
+        assert!(running.iter_mut().all(|report| report.now_or_never().is_none()));
+        for other in [Queue::Handshakes, Queue::Routes, Queue::Writes] {
+            assert_eq!(other.run(Step::First, Cost::HIGH, || 7).await.unwrap(), 7);
         }
-        for other in [Priority::Low, Priority::Client] {
-            assert_eq!(other.turn().await.run(Cost::HIGH, || 7).await.unwrap(), 7);
-        }
-        let (begun, mut has_begun) = tokio::sync::oneshot::channel();
+        let (begun, has_begun) = oneshot::channel();
         assert!(report(move || begun.send(())).now_or_never().is_none());
         drop(closed);
-        for task in running {
-            task.await.unwrap().unwrap();
+        for report in running {
+            report.await.unwrap();
         }
-        report(|| ()).await.unwrap();
-        assert_eq!(has_begun.try_recv(), Err(tokio::sync::oneshot::error::TryRecvError::Closed));
+        assert!(has_begun.await.is_err());
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn own_work_runs_although_its_caller_has_left() {
+        let (done, all_done) = mpsc::channel();
+        for done in std::iter::repeat_n(done, 100) {
+            drop(background(move || done.send(())).now_or_never());
+        }
+        assert_eq!(all_done.iter().count(), 100);
     }
 
     #[tokio::test]

@@ -1,5 +1,5 @@
 //! Broker requests: the registration reply (103), unregistration (104), data versions (322), broker groups
-//! (901, 106) and write permission (205, 327).
+//! (901) and write permission (205, 327).
 
 use super::{Plan, ReadContext, ReplyShape};
 use crate::remoting::protocol::{GetMemberGroup, QueryDataVersion, Reply, UnregisterBroker, body, remarks};
@@ -7,7 +7,6 @@ use raft::WarnLimit;
 use storage::RouteInfo;
 use storage::command::{Cause, Change, Name, Removal, RemoveBrokers, SetWritePermission};
 use storage::limits::KV_REPLY_BYTES_MAX;
-use storage::overrides::AddressView;
 use storage::route_info::{BrokerData, BrokerKey};
 
 const MASTER_ID: i64 = 0;
@@ -112,12 +111,6 @@ fn may_be_parked(table: &RouteInfo, broker: &str, address: &Name) -> bool {
 pub(crate) fn member_group(ask: &GetMemberGroup<'_>, table: &RouteInfo) -> Reply {
     let body = body::member_group(table, ask.cluster, ask.broker);
     Reply { remark: Some(remarks::NO_RESPONSE_CODE.into()), ..Reply::with_body(body) }
-}
-
-/// Handles GET_BROKER_CLUSTER_INFO.
-#[must_use]
-pub(crate) fn cluster_info(table: &RouteInfo, view: Option<&AddressView>) -> Reply {
-    Reply::with_body(body::cluster_info(table, view))
 }
 
 /// Handles WIPE_WRITE_PERM_OF_BROKER and ADD_WRITE_PERM_OF_BROKER.

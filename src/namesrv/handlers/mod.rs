@@ -5,6 +5,7 @@
 //! [`kv`] and [`settings`].
 
 pub(crate) mod broker;
+mod cluster_info;
 pub(crate) mod kv;
 pub(crate) mod replies;
 mod reply_bytes;
@@ -13,6 +14,7 @@ pub(crate) mod settings;
 pub(crate) mod topic;
 
 pub(crate) use crate::remoting::request_kinds::CODES;
+pub(crate) use cluster_info::ClusterInfoCache;
 pub(crate) use replies::ReplyShape;
 pub(crate) use reply_bytes::route_bytes;
 pub(crate) use reply_bytes::{reads_whole_table, reply_bytes_max};
@@ -56,6 +58,7 @@ pub(crate) struct ReadContext<'a> {
     pub table: &'a RouteInfo,
     /// The cache of encoded routes.
     pub routes: &'a RouteCache,
+    pub cluster_info: &'a ClusterInfoCache,
     /// This node's local settings.
     pub node: &'a NodeSettings,
     /// For QUERY_DATA_VERSION: the leader reported that the broker is not registered.
@@ -110,7 +113,7 @@ pub(crate) fn read(request: &Request<'_>, context: ReadContext<'_>, view: Option
         Request::ListKv(namespace, _) => kv::list(*namespace, context.table),
         Request::QueryDataVersion(ask) => broker::query_data_version(ask, context),
         Request::GetMemberGroup(ask) => broker::member_group(ask, context.table),
-        Request::GetClusterInfo => broker::cluster_info(context.table, addresses),
+        Request::GetClusterInfo => Reply::with_body(context.cluster_info.get(context.table, view)),
         Request::ListTopics(filter) => topic::list(*filter, context.table),
         Request::ListClusterTopics(cluster) => topic::list_of_cluster(*cluster, context.table),
         Request::ListSystemTopics => topic::list_system(context.table, addresses),

@@ -82,8 +82,8 @@ fn brokers_bytes_max(table: &RouteInfo) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::namesrv::handlers::{broker, kv, route, topic};
-    use crate::remoting::protocol::{JsonStyle, TopicFilter, body};
+    use crate::namesrv::handlers::{kv, route, topic};
+    use crate::remoting::protocol::{JsonStyle, Reply, TopicFilter, body};
     use storage::command::{Change, Origin, PutKv, Registration, TopicConfig};
     use storage::{Command, LogId};
 
@@ -106,7 +106,7 @@ mod tests {
             apply(Change::RegisterBroker(Box::new(master)));
             apply(Change::PutKv(PutKv { namespace: "n".into(), key: name.into(), value: Some(name.into()) }));
         }
-        let clusters = broker::cluster_info(&table, None);
+        let clusters = Reply::with_body(body::cluster_info(&table, None));
         for (request, reply) in [
             (Request::ListTopics(TopicFilter::All), topic::list(TopicFilter::All, &table)),
             (Request::ListClusterTopics(Some("c\u{7f}")), topic::list_of_cluster(Some("c\u{7f}"), &table)),

@@ -1,7 +1,7 @@
 use super::*;
-use crate::namesrv::handlers::View;
 use crate::namesrv::handlers::route::route;
-use crate::remoting::protocol::GetRoute;
+use crate::namesrv::handlers::{ClusterInfoCache, View};
+use crate::remoting::protocol::{GetRoute, body};
 use proptest::prelude::*;
 use storage::LogId;
 use storage::command::{
@@ -40,6 +40,13 @@ fn register(broker: u8, id: i64, topics: u8, queues: i32, counter: i64) -> Chang
         basis: Basis::Whole,
         static_infos: Vec::new(),
     }))
+}
+
+fn in_other_cluster(mut change: Change) -> Change {
+    if let Change::RegisterBroker(registration) = &mut change {
+        registration.cluster = "other".into();
+    }
+    change
 }
 
 fn unregister(broker: u8, id: i64) -> Change {
@@ -97,6 +104,7 @@ fn change() -> impl Strategy<Value = Change> {
         6 => (broker.clone(), 0i64..2, any::<u8>(), 1i32..4, 0i64..4)
             .prop_map(|(broker, id, topics, queues, counter)| register(broker, id, topics, queues, counter)),
         2 => (broker.clone(), 0i64..2).prop_map(|(broker, id)| unregister(broker, id)),
+        1 => (broker.clone(), 0i64..2).prop_map(|(broker, id)| in_other_cluster(register(broker, id, 3, 1, 0))),
         2 => ("[xy]", prop::option::of(broker.clone())).prop_map(|(name, broker)| set_view(&name, broker)),
         4 => (broker.clone(), prop::bool::weighted(0.7)).prop_map(|(broker, is_frozen)| suspend(broker, is_frozen)),
         1 => (broker.clone(), any::<bool>()).prop_map(|(broker, drained)| drain(broker, drained)),
@@ -139,7 +147,7 @@ proptest! {
         changes in prop::collection::vec(change(), 1..40),
         bytes_max in prop_oneof![Just(0), Just(3_000), Just(1 << 20)],
     ) {
-        let cache = RouteCache::new(bytes_max);
+        let (cache, cluster_info) = (RouteCache::new(bytes_max), ClusterInfoCache::new(bytes_max));
         let mut table = table_with_views();
         let mut versions = Vec::new();
         for (index, change) in (5..).zip(changes) {
@@ -150,6 +158,11 @@ proptest! {
                 for topic in TOPICS {
                     let fresh = all_routes(&RouteCache::new(0), table, topic);
                     prop_assert_eq!(all_routes(&cache, table, topic), fresh, "{}, command {}", topic, index);
+                }
+                let views = table.address_views().zip(0..).map(|((_, addresses), number)| View { number, addresses });
+                for view in views.map(Some).chain([None]) {
+                    let fresh = body::cluster_info(table, view.map(|view| view.addresses));
+                    prop_assert_eq!(cluster_info.get(table, view), fresh, "command {}", index);
                 }
             }
             prop_assert!(cache.bytes() <= bytes_max);
@@ -179,6 +192,17 @@ fn unrelated_changes_invalidate_nothing() {
     apply(&mut table, 3, Change::PutKv(kv));
     look_up(&table);
     assert_eq!((cache.hits.get(), cache.misses.get()), (2, 1));
+}
+
+#[test]
+fn cluster_info_is_encoded_again_only_when_a_broker_changes() {
+    let (cache, mut table) = (ClusterInfoCache::new(1 << 20), RouteInfo::default());
+    apply(&mut table, 1, register(0, 0, 0b011, 4, 0));
+    let first = cache.get(&table, None);
+    apply(&mut table, 2, register(0, 0, 0b111, 4, 0));
+    assert_eq!(cache.get(&table, None).as_ptr(), first.as_ptr());
+    apply(&mut table, 3, register(1, 0, 0b111, 4, 0));
+    assert_eq!(cache.cached(&table, None), None);
 }
 
 #[test]

@@ -18,6 +18,7 @@ mod forwarding;
 mod late;
 mod operations;
 mod proposer;
+mod queued;
 mod reader;
 mod readiness;
 mod registration;
@@ -35,7 +36,7 @@ pub(crate) use session::Session;
 
 use crate::controller::{Controller, Endpoint};
 use crate::liveness::{Close, Liveness, SessionId, SessionsFull, Strength};
-use crate::namesrv::handlers::{self, NodeSettings, Plan, ReplyShape, replies};
+use crate::namesrv::handlers::{self, ClusterInfoCache, NodeSettings, Plan, ReplyShape, replies};
 use crate::namesrv::route_cache::RouteCache;
 use crate::remoting::protocol::registration::{RegistrationHeader, RegistrationLimits};
 use crate::remoting::protocol::{ReadMode, ReadOptions, Reply, Request, asks_only_for_addresses};
@@ -192,6 +193,7 @@ impl Service {
             gate: Arc::clone(&gate),
             adoption: Adoption::new(options.adoption),
             routes: RouteCache::new(options.route_cache_bytes),
+            cluster_info: ClusterInfoCache::new(options.route_cache_bytes / 4),
             budgets: Arc::clone(&budgets),
             views: ViewSelector::default(),
             forwarding: Forwarding::new(),
@@ -357,11 +359,11 @@ impl Service {
                 } else {
                     self.options.read_mode
                 });
-                let large = self.reader.is_large(&request, table);
+                let viewer = Viewer { session: source.session, user: source.user, command: &command };
+                let large = self.reader.is_large(&request, viewer, table);
                 let mut timeout = self.options.request_deadline;
                 let upstream_lookup = || self.reader.forwarding.lookup(&request, &command, options, table);
                 if mode == ReadMode::Local && !large {
-                    let viewer = Viewer { session: source.session, user: source.user, command: &command };
                     match self.reader.read_now(&request, options, viewer, table) {
                         Ok(reply) if reply.code == TOPIC_NOT_EXIST => {
                             return self.reader.after_miss(reply, upstream_lookup(), source.session);

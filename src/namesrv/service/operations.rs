@@ -1,8 +1,7 @@
 //! Executes an operator's commands. [`crate::namesrv::operations`] decides what they change.
 
-use super::reader::off_thread;
 use super::sender::{Sender, Source};
-use super::{Progress, Service};
+use super::{Progress, Service, queued};
 use crate::liveness::Liveness;
 use crate::namesrv::handlers::replies;
 use crate::namesrv::health::Observations;
@@ -11,7 +10,7 @@ use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
 use crate::remoting::protocol::Reply;
 use crate::remoting::wire::RemotingCommand;
 use raft::Node;
-use raft::util::Priority;
+use raft::util::{Cost, Queue, Step};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use storage::{Change, RouteInfo};
@@ -78,7 +77,7 @@ async fn plan(
         Verb::Evict | Verb::Release => Observations::collect(liveness, deadline).await,
         _ => Observations::default(),
     };
-    off_thread(Priority::Low.turn().await, move || operations::plan(&operation, &table, &seen))
+    queued::run(Queue::Writes, Step::First, Cost::HIGH, move || operations::plan(&operation, &table, &seen))
         .await?
         .map_err(|refused| match refused {
             Refused::NotFound(why) => Reply::error(why).with(REPLY_FIELD, ErrorCode::NotFound.as_str()),

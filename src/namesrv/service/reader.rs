@@ -6,9 +6,9 @@ use super::first_wait::FirstWait;
 use super::forwarding::{Forwarding, Lookup};
 use super::readiness::ReadGate;
 use super::session::Session;
-use super::{Progress, revision_of, with_revision};
+use super::{Progress, queued, revision_of, with_revision};
 use crate::liveness::Liveness;
-use crate::namesrv::handlers::{self, NodeSettings, ReadContext, replies};
+use crate::namesrv::handlers::{self, ClusterInfoCache, NodeSettings, ReadContext, replies};
 use crate::namesrv::route_cache::RouteCache;
 use crate::remoting::protocol::{ReadMode, ReadOptions, Reply, Request, STALE, VIEW, remarks};
 use crate::remoting::wire::RemotingCommand;
@@ -16,7 +16,7 @@ use crate::remoting::wire::codes::request::GET_ROUTEINFO_BY_TOPIC;
 use crate::remoting::wire::codes::result::TOPIC_NOT_EXIST;
 use crate::util::budget::{self, Budgets, has_own_charge};
 use raft::Node;
-use raft::util::{Cost, Priority, Turn};
+use raft::util::{Cost, Queue, Step};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use storage::RouteInfo;
@@ -31,6 +31,7 @@ pub(super) struct Reader {
     pub(super) gate: Arc<ReadGate>,
     pub(super) adoption: Adoption,
     pub(super) routes: RouteCache,
+    pub(super) cluster_info: ClusterInfoCache,
     pub(super) views: ViewSelector,
     pub(super) forwarding: Forwarding,
     pub(super) budgets: Arc<Budgets>,
@@ -59,19 +60,34 @@ pub(super) struct DelayedRead {
 
 impl Reader {
     /// Returns whether the request scans a large table or may have a large reply.
-    pub(super) fn is_large(&self, request: &Request<'_>, table: &RouteInfo) -> bool {
+    pub(super) fn is_large(&self, request: &Request<'_>, viewer: Viewer<'_>, table: &RouteInfo) -> bool {
         match request {
             Request::GetRoute(ask) => {
                 self.has_large_routes.load(Ordering::Relaxed)
                     && Cost::copy(handlers::route_bytes(ask, table, str::len)).is_high()
             }
             Request::ListKv(Some(namespace), _) => Cost::copy(table.kv_namespace_bytes(namespace)).is_high(),
+            Request::GetClusterInfo => match self.cached_bytes(request, viewer, table) {
+                Some(bytes) => Cost::copy(bytes).is_high(),
+                None => {
+                    self.has_large_lists.load(Ordering::Relaxed)
+                        || Cost::rows(table.live_brokers().len()).is_high()
+                }
+            },
             _ => {
                 handlers::reads_whole_table(request)
                     && (self.has_large_lists.load(Ordering::Relaxed)
                         || Cost::copy(table.topics_len() * LISTED_TOPIC_BYTES).is_high())
             }
         }
+    }
+
+    /// Returns the size of the reply to GET_BROKER_CLUSTER_INFO, if that is the request and the reply is cached.
+    fn cached_bytes(&self, request: &Request<'_>, viewer: Viewer<'_>, table: &RouteInfo) -> Option<usize> {
+        let Request::GetClusterInfo = request else { return None };
+        let views = self.views.of(table);
+        let view = views.as_ref().map_or(Ok(None), |views| views.select(viewer, request, table)).ok()?;
+        self.cluster_info.cached(table, view.map(|(_, view)| view)).map(|body| body.len())
     }
 
     /// Answers immediately from `table`.
@@ -113,6 +129,7 @@ impl Reader {
         let context = ReadContext {
             table,
             routes: &self.routes,
+            cluster_info: &self.cluster_info,
             node: &self.settings,
             broker_not_registered: self.needs_registration(request, viewer, table),
         };
@@ -206,7 +223,7 @@ impl Reader {
         )
     }
 
-    /// Builds a large reply. Waits until the connection's previous large reply has been sent, then takes one turn to
+    /// Builds a large reply. Waits until the connection's previous large reply has been sent, then takes one step to
     /// measure the reply and charge the budget, and another to encode it.
     async fn read_large(self: Arc<Self>, read: DelayedRead) -> Reply {
         let permit = timeout_at(read.deadline, Arc::clone(&read.session.large_reply).acquire_owned()).await;
@@ -215,24 +232,26 @@ impl Reader {
             return Reply::busy();
         };
         let deadline = read.deadline;
-        let priority =
-            if read.command.code == GET_ROUTEINFO_BY_TOPIC { Priority::Client } else { Priority::Report };
-        let Ok(turn) = timeout_at(deadline, priority.turn()).await else { return Reply::busy() };
+        let queue = if read.command.code == GET_ROUTEINFO_BY_TOPIC { Queue::Routes } else { Queue::Reports };
         let read = Arc::new(read);
         let estimated = Arc::clone(&read);
         let reader = Arc::clone(&self);
-        let bytes_max = off_thread(turn, move || {
+        let bytes_max = queued::run(queue, Step::First, Cost::HIGH, move || {
             let request = Request::parse(&estimated.command);
-            request.map(|request| handlers::reply_bytes_max(&request, &reader.node.table()))
+            let table = reader.node.table();
+            request.map(|request| {
+                let cached = reader.cached_bytes(&request, estimated.viewer(), &table);
+                cached.unwrap_or_else(|| handlers::reply_bytes_max(&request, &table))
+            })
         });
-        let bytes_max = match bytes_max.await {
+        let bytes_max = match queued::until(deadline, bytes_max).await {
             Ok(Ok(bytes_max)) => bytes_max,
             Ok(Err(refused)) | Err(refused) => return refused,
         };
         let Some(mut charge) = self.budgets.replies.charge_by(deadline, bytes_max).await else {
             return Reply::busy();
         };
-        let answer = off_thread(priority.turn().await, move || {
+        let answer = queued::run(queue, Step::Later, Cost::HIGH, move || {
             let answer = |request| {
                 self.answer(&request, read.options, read.viewer(), &self.node.table(), read.is_newest())
             };
@@ -265,11 +284,4 @@ pub(super) fn charged(mut reply: Reply, budgets: &Budgets) -> Reply {
         reply.body = budget::hold(reply.body, charge);
     }
     reply
-}
-
-pub(super) async fn off_thread<T: Send + 'static>(
-    turn: Turn,
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, Reply> {
-    turn.run(Cost::HIGH, work).await.map_err(|_| Reply::error("the read was aborted"))
 }

@@ -5,9 +5,9 @@ use super::end_reason::EndReason;
 use crate::remoting::wire::Transport;
 use crate::rocketmq_port::socket::ClientStream;
 use crate::rocketmq_port::tls_session::TlsSession;
-use raft::util::{Cost, Priority, offload};
+use raft::util::{CROWDED_AFTER, Cost, Queue, Step};
 use std::time::Duration;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until};
 
 /// TLS handshake timeout, as in Java.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -55,19 +55,33 @@ impl<S: ClientStream> Connection<S> {
         let (Some(due), Some(mut tls)) = (self.handshake_due(), self.stream.tls.take()) else {
             return Ok(());
         };
-        // Only the first step queues. Otherwise a crowd would leave every handshake half done at its deadline.
-        let turn =
-            if tls.is_answered() { None } else { Some(timeout_at(due, Priority::Client.turn()).await) };
-        if turn.is_some() && self.stream.socket.is_closed_by_peer() {
+        let (step, queued) = (if tls.has_signed() { Step::Later } else { Step::First }, Instant::now());
+        if queued >= due {
+            return Err(EndReason::handshake_timeout());
+        }
+        if step == Step::First && self.stream.socket.is_closed_by_peer() {
             return Err(EndReason::Peer);
         }
-        let step = move || (tls.process(), tls);
-        let done = match turn {
-            Some(Ok(turn)) if Instant::now() < due => turn.run(Cost::HANDSHAKE, step).await,
-            None if Instant::now() < due => offload(Cost::HANDSHAKE, Priority::Client, step).await,
-            _ => return Err(EndReason::handshake_timeout()),
+        let done = tokio::select! {
+            biased;
+            done = Queue::Handshakes.run(step, Cost::HANDSHAKE, move || (tls.process(), tls)) => {
+                done.map_err(EndReason::of_read)
+            }
+            // A client may send requests with its last step, and close at once.
+            () = self.stream.socket.closed_by_peer(), if step == Step::First => Err(EndReason::Peer),
+            () = sleep_until(due) => Err(EndReason::handshake_timeout()),
         };
-        let (processed, tls) = done.map_err(EndReason::of_read)?;
+        if queued.elapsed() >= CROWDED_AFTER
+            && let Some(held_back) = self.context.warnings.crowd.allow()
+        {
+            tracing::warn!(
+                held_back,
+                "TLS handshakes wait for more than {} s, so the newest are served first; if this lasts, use an ECDSA \
+                 certificate, or add cores or nodes",
+                CROWDED_AFTER.as_secs()
+            );
+        }
+        let (processed, tls) = done?;
         self.stream.tls = Some(tls);
         processed.map_err(EndReason::of_read)
     }

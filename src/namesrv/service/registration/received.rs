@@ -6,20 +6,19 @@ use super::digest_cache::InProgress;
 use super::leader_digests;
 use super::parsed::{Comparison, KnownTopics, ParsedRegistration};
 use super::topic_check::TopicCheck;
-use crate::namesrv::service::is_key_too_long;
 use crate::namesrv::service::tally::{Count, Tally};
+use crate::namesrv::service::{is_key_too_long, queued};
 use crate::remoting::protocol::registration::{RegistrationHeader, inflated_bytes};
 use crate::remoting::protocol::{Reply, remarks};
 use crate::util::budget::Charge;
 use bytes::Bytes;
-use raft::util::{Cost, Priority, offload};
-use std::sync::{Arc, LazyLock, OnceLock};
-use std::thread::available_parallelism;
+use raft::util::{Cost, Queue, Step};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use storage::command::{MASTER_ID, Name};
 use storage::limits::BROKER_KEY_BYTES_MAX;
 use storage::route_info::{BrokerKey, RegistrationCheck};
 use storage::{Position, RouteInfo};
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 /// The approximate maximum number of topics in a body that does not count as large.
@@ -34,11 +33,28 @@ pub(super) struct ReceivedRegistration {
     digest: OnceLock<u128>,
     /// Held while the registration is parsed, compared and proposed.
     charge: Option<Charge>,
+    deadline: Instant,
+    /// Whether a step has been queued.
+    has_begun: AtomicBool,
 }
 
 impl ReceivedRegistration {
-    pub(super) fn new(header: RegistrationHeader, body: Bytes) -> Self {
-        Self { header: Arc::new(header), body, digest: OnceLock::new(), charge: None }
+    pub(super) fn new(header: RegistrationHeader, body: Bytes, deadline: Instant) -> Self {
+        let has_begun = AtomicBool::new(false);
+        Self { header: Arc::new(header), body, digest: OnceLock::new(), charge: None, deadline, has_begun }
+    }
+
+    async fn compute<T: Send + 'static>(
+        &self,
+        cost: Cost,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Reply> {
+        let step = if self.has_begun.fetch_or(cost.is_high(), Ordering::Relaxed) {
+            Step::Later
+        } else {
+            Step::First
+        };
+        queued::until(self.deadline, queued::run(Queue::Writes, step, cost, work)).await
     }
 
     pub(super) fn key(&self) -> &BrokerKey {
@@ -87,7 +103,7 @@ impl ReceivedRegistration {
 
     /// Leaves a large body to the leader, to avoid parsing it. Returns the current group version if the
     /// leader has found that the body is a no-op at that version.
-    pub(super) async fn leave_to_leader(&self, registrar: &Registrar, deadline: Instant) -> Option<Position> {
+    pub(super) async fn leave_to_leader(&self, registrar: &Registrar) -> Option<Position> {
         if !self.is_large() {
             return None;
         }
@@ -96,7 +112,7 @@ impl ReceivedRegistration {
             return Some(version);
         }
         // Reserve half of the remaining time for parsing and proposing locally.
-        let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
+        let deadline = self.deadline - self.deadline.saturating_duration_since(Instant::now()) / 2;
         let version = leader_digests::ask(&registrar.node, self.key(), self.digest(), deadline).await?;
         registrar.node.wait_applied(version.index, deadline).await.ok()?;
         let table = registrar.table();
@@ -120,7 +136,7 @@ impl ReceivedRegistration {
     ///
     /// # Errors
     /// Returns a refusal if the body is too large or invalid, or SYSTEM_BUSY if the deadline passes first.
-    pub(super) async fn charge(&mut self, registrar: &Registrar, deadline: Instant) -> Result<(), Reply> {
+    pub(super) async fn charge(&mut self, registrar: &Registrar) -> Result<(), Reply> {
         if !self.is_large() || self.charge.is_some() {
             return Ok(());
         }
@@ -128,12 +144,12 @@ impl ReceivedRegistration {
         let body = self.body.clone();
         let limits = registrar.limits;
         let bytes = if header.compressed {
-            compute(self.parse_cost(), move || inflated_bytes(&header, &body, limits)).await??
+            self.compute(self.parse_cost(), move || inflated_bytes(&header, &body, limits)).await??
         } else {
             body.len() as u64
         };
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
-        self.charge = registrar.budgets.registrations.charge_by(deadline, bytes).await;
+        self.charge = registrar.budgets.registrations.charge_by(self.deadline, bytes).await;
         if self.charge.is_some() { Ok(()) } else { Err(Reply::busy()) }
     }
 
@@ -180,7 +196,7 @@ impl ReceivedRegistration {
         // Known topics are only hashed.
         let cost = if known.is_some() { Cost::copy(body.len()) } else { self.parse_cost() };
         let parse = move || ParsedRegistration::new(&header, &body, known, limits);
-        compute(cost, parse).await?
+        self.compute(cost, parse).await?
     }
 
     async fn parse_whole(&self, registrar: &Registrar) -> Result<ParsedRegistration, Reply> {
@@ -188,18 +204,19 @@ impl ReceivedRegistration {
         let body = self.body.clone();
         let limits = registrar.limits;
         let parse = move || ParsedRegistration::new(&header, &body, None, limits);
-        compute(self.parse_cost(), parse).await?
+        self.compute(self.parse_cost(), parse).await?
     }
 
     /// See [`Tally::count`].
     pub(super) async fn count(
+        &self,
         registrar: &Registrar,
         open: Option<Arc<Tally>>,
         parsed: &Arc<ParsedRegistration>,
     ) -> Result<Count, Reply> {
         let (table, parsed) = (registrar.table(), Arc::clone(parsed));
         let cost = Cost::rows(table.rows_on(&parsed.registration().broker) + parsed.body().topic_count());
-        compute(cost, move || Tally::count(open.as_deref(), &table, parsed.body())).await
+        self.compute(cost, move || Tally::count(open.as_deref(), &table, parsed.body())).await
     }
 
     /// Compares the registration with the table, and caches its digest if it is a no-op. Reparses the body in
@@ -208,15 +225,14 @@ impl ReceivedRegistration {
         &mut self,
         registrar: &Registrar,
         parsed: &mut Arc<ParsedRegistration>,
-        deadline: Instant,
     ) -> Result<Comparison, Reply> {
         loop {
             let table = registrar.table();
             let sent = Arc::clone(parsed);
             let cost = self.compare_cost(parsed, &table);
-            let compared = compute(cost, move || sent.compare(&table)).await?;
+            let compared = self.compute(cost, move || sent.compare(&table)).await?;
             let Some(mut comparison) = compared else {
-                self.charge(registrar, deadline).await?;
+                self.charge(registrar).await?;
                 *parsed = Arc::new(self.parse_whole(registrar).await?);
                 continue;
             };
@@ -252,7 +268,7 @@ impl ReceivedRegistration {
             let table = registrar.table();
             let sent = Arc::clone(parsed);
             let cost = self.compare_cost(parsed, &table);
-            compute(cost, move || sent.known_topics_at(&table, position)).await.ok().flatten()
+            self.compute(cost, move || sent.known_topics_at(&table, position)).await.ok().flatten()
         };
         let table = registrar.table();
         registrar.digests.insert(
@@ -263,15 +279,4 @@ impl ReceivedRegistration {
             topics,
         );
     }
-}
-
-async fn compute<T: Send + 'static>(
-    cost: Cost,
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, Reply> {
-    // A burst of registrations queues here, so that other work in the pool need not wait behind all of it.
-    static PERMITS: LazyLock<Semaphore> =
-        LazyLock::new(|| Semaphore::new(available_parallelism().map_or(2, usize::from).max(2)));
-    let _permit = if cost.is_high() { PERMITS.acquire().await.ok() } else { None };
-    offload(cost, Priority::Low, work).await.map_err(|_| Reply::error("the registration was aborted"))
 }

@@ -296,7 +296,7 @@ impl RouteInfo {
     }
 
     /// Returns the position of the last command that changed route data other than a topic's own queues and
-    /// static mappings: broker addresses, zones, flags, filter servers, overrides, suspensions, settings or the
+    /// static mappings: clusters, broker addresses, zones, flags, filter servers, overrides, suspensions, settings or the
     /// ORDER_TOPIC_CONFIG namespace.
     ///
     /// An encoded route stays valid as long as this and [`super::TopicRow::version`] are unchanged.

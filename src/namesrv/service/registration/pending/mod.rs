@@ -44,7 +44,7 @@ pub(in crate::namesrv::service) fn begin(registrar: &Arc<Registrar>, arrival: Ar
         was_settled,
         unregister_count: sender.session.unregister_count(),
         sender,
-        received: ReceivedRegistration::new(header, body),
+        received: ReceivedRegistration::new(header, body, deadline),
         options,
         deadline,
         conclusion: Conclusion::default(),
@@ -111,7 +111,7 @@ impl PendingRegistration {
                 self.registrar.counters.known_digest.add_one();
                 return self.unchanged(version);
             }
-            if let Some(version) = self.received.leave_to_leader(&self.registrar, self.deadline).await {
+            if let Some(version) = self.received.leave_to_leader(&self.registrar).await {
                 self.registrar.counters.known_by_leader.add_one();
                 return self.unchanged(version);
             }
@@ -125,7 +125,7 @@ impl PendingRegistration {
 
     /// Parses the registration, and brings the table in line with it.
     async fn parse_and_apply(mut self) -> Progress {
-        if let Err(reply) = self.received.charge(&self.registrar, self.deadline).await {
+        if let Err(reply) = self.received.charge(&self.registrar).await {
             return self.refuse(reply);
         }
         if !self.must_parse

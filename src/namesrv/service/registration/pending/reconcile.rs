@@ -6,7 +6,6 @@ use crate::namesrv::handlers::replies;
 use crate::namesrv::service::proposer::refuse_late;
 use crate::namesrv::service::registration::decision::{Situation, Step, decide};
 use crate::namesrv::service::registration::parsed::ParsedRegistration;
-use crate::namesrv::service::registration::received::ReceivedRegistration;
 use crate::namesrv::service::registration::topic_check::TopicCheck;
 use crate::namesrv::service::tally::Count;
 use crate::remoting::protocol::Reply;
@@ -33,7 +32,7 @@ impl PendingRegistration {
     pub(super) async fn reconcile(&mut self, parsed: &mut Arc<ParsedRegistration>) -> Result<Verdict, Reply> {
         let (mut at_leader, mut has_invalidated) = (None, false);
         loop {
-            let comparison = self.received.compare(&self.registrar, parsed, self.deadline).await?;
+            let comparison = self.received.compare(&self.registrar, parsed).await?;
             let (version, mut topic_check) = (comparison.version, comparison.topic_check);
             let Count { tally, unlisted, unmapped, kept, keeps_the_rest } =
                 self.count(topic_check, parsed).await?;
@@ -116,7 +115,7 @@ impl PendingRegistration {
         if topic_check.lists_all || (self.tally.is_none() && !opens) {
             return Ok(Count::default());
         }
-        ReceivedRegistration::count(&self.registrar, self.tally.clone(), parsed).await
+        self.received.count(&self.registrar, self.tally.clone(), parsed).await
     }
 
     /// Proposes a difference, and remembers the body if that changes the table.

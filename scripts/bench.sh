@@ -3,6 +3,7 @@
 #   scripts/bench.sh [--seconds N] [--runs N] [--out DIR] [--release VERSION] [--before BINARY] [PART...]
 #   scripts/bench.sh --report [--out DIR]        rewrites the page's tables from DIR/results.json, without measuring
 # Parts (default: all):
+#   steady         what a running fleet sends: 90 brokers, 10,000 topics and 1,500 clients, and ten times that
 #   fleet          300 brokers and 100,000 topics, each on its own 30 brokers: registration, lookups, memory, events
 #   tenfold        one node with ten times that fleet
 #   clients        the cost of a client and of a learner
@@ -12,6 +13,7 @@
 #   large          8 brokers x 60,000 topics and 300 x 10,000: registration, lookups, memory, mass removal
 #   events         with large tables: a topic list, a restart, snapshots
 #   waits          the slowest lookup while a server on one core does other work; needs openssl and taskset
+#   overload       handshakes, code 106 and registrations while lookups saturate one core; needs the same
 #   commits        durable writes at three nodes, and one sync of the same disk (benches/commits.rs)
 #   views          lookups under an address view and in zone mode, next to plain ones
 #   reports        the reports and bulk commands, at two sizes, on a healthy and on a degraded fleet
@@ -40,7 +42,7 @@ while [ $# -gt 0 ]; do
     --out) out=${2:?}; shift ;;
     --release) release=${2:?}; shift ;;
     --before) before=${2:?}; shift ;;
-    fleet | tenfold | clients | controller | lookups | registrations | large | events | waits | commits | views | reports | outage | idle) parts+=("$1") ;;
+    steady | fleet | tenfold | clients | controller | lookups | registrations | large | events | waits | overload | commits | views | reports | outage | idle) parts+=("$1") ;;
     *) die "unknown argument $1; see --help" ;;
   esac
   shift
@@ -56,7 +58,7 @@ fi
 # Java is warm once it has stopped improving for this long.
 warmup_seconds=12
 java_heap_gib=4
-[ ${#parts[@]} -gt 0 ] || parts=(fleet tenfold clients controller lookups registrations large events waits commits views reports outage idle)
+[ ${#parts[@]} -gt 0 ] || parts=(steady fleet tenfold clients controller lookups registrations large events waits overload commits views reports outage idle)
 ours=(one three)
 if [ -n "$before" ]; then
   [ -x "$before" ] || die "--before $before is no executable file"
@@ -86,7 +88,7 @@ for part in "${parts[@]}"; do
   esac
 done
 
-# What a part adds to the command of a single server, ours or Java's.
+# What a part adds to the command of a server, ours or Java's. Only a single server has a launcher.
 launcher=() properties=()
 
 # With the heap and collector of RocketMQ's runserver.sh.
@@ -113,7 +115,7 @@ start_three() {
   local node members=1=127.0.0.1:$((base_port + 100)),2=127.0.0.1:$((base_port + 101)),3=127.0.0.1:$((base_port + 102))
   for node in 1 2 3; do
     spawn "node$node" "${1:-$BIN}" serve --listen "127.0.0.1:$((base_port + node - 1))" --node-id "$node" \
-      --members "$members" --data "$work/data/$node" -DhttpTrustLoopback=true "${@:2}"
+      --members "$members" --data "$work/data/$node" -DhttpTrustLoopback=true "${properties[@]}" "${@:2}"
   done
 }
 
@@ -201,6 +203,14 @@ scenario() {
   record "$server" "$name" figures "$figures"
 }
 
+steady() {
+  # This leaves the nodes enough open files to probe all brokers.
+  local name properties=(-DconnectionsMax=10000)
+  for name in steady steady_tenfold; do
+    for server in three_java ${before:+three_before} three; do scenario "$server" steady "$name"; done
+  done
+}
+
 fleet() {
   for server in java three_java "${ours[@]}"; do
     scenario "$server" fleet fleet
@@ -273,14 +283,17 @@ events() {
   done
 }
 
-waits() {
+# on_one_core SCENARIO
+on_one_core() {
   local launcher properties=(-Dtls.test.mode.enable=false "-Dtls.server.certPath=$work/cert.pem" "-Dtls.server.keyPath=$work/key.pem"
     -DmassEvictionGuard=false)
   launcher=(taskset -c "$(python3 -c 'import os; print(max(os.sched_getaffinity(0)))')")
   openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=localhost -keyout "$work/key.pem" -out "$work/cert.pem" 2>"$work/openssl.out" \
     || die "openssl makes no certificate: $(cat "$work/openssl.out")"
-  for server in java ${before:+one_before} one; do scenario "$server" waits waits; done
+  for server in java ${before:+one_before} one; do scenario "$server" "$1" "$1"; done
 }
+waits() { on_one_core waits; }
+overload() { on_one_core overload; }
 
 commits() {
   local figures

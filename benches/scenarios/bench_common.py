@@ -98,17 +98,16 @@ class TopicTable:
     crc32: str
 
     @staticmethod
-    def of(entries: Iterable[bytes]) -> TopicTable:
+    def of(entries: Iterable[bytes], version: int = 1) -> TopicTable:
         body = (
             b'{"filterServerList":[],"topicConfigSerializeWrapper":{"dataVersion":'
-            b'{"counter":1,"stateVersion":0,"timestamp":1},"topicConfigTable":{%b}}}' % b",".join(entries)
+            b'{"counter":%d,"stateVersion":0,"timestamp":%d},"topicConfigTable":{%b}}}' % (version, version, b",".join(entries))
         )
         return TopicTable(body, str(zlib.crc32(body) & 0x7FFFFFFF))
 
 
-def register(addresses: Sequence[str], broker: int, table: TopicTable, **more: str) -> list[Connection]:
-    """Registers a broker with all nameservers. It stays registered while the returned connections are open."""
-    fields = {
+def broker_fields(broker: int, table: TopicTable, **more: str) -> dict[str, str]:
+    return {
         "clusterName": "bench",
         "brokerName": f"bench-{broker}",
         "brokerId": "0",
@@ -119,6 +118,11 @@ def register(addresses: Sequence[str], broker: int, table: TopicTable, **more: s
         "bodyCrc32": table.crc32,
         **more,
     }
+
+
+def register(addresses: Sequence[str], broker: int, table: TopicTable, **more: str) -> list[Connection]:
+    """Registers a broker with all nameservers. It stays registered while the returned connections are open."""
+    fields = broker_fields(broker, table, **more)
     connections = [Connection(address) for address in addresses]
     with ThreadPoolExecutor(len(connections)) as senders:
         list(senders.map(lambda connection: connection.send(REGISTER_BROKER, fields, table.body), connections))

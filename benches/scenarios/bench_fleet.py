@@ -47,14 +47,14 @@ SETTLE_SECONDS = 4
 
 
 class Fleet:
-    def __init__(self, brokers: int = 300, topics: int = 100_000) -> None:
+    def __init__(self, brokers: int = 300, topics: int = 100_000, spread: int = SPREAD) -> None:
         rng = random.Random(1)
         self.topics = topics
         self.entries = [topic_entry(number, rng.choice(QUEUE_COUNTS)) for number in range(topics)]
         self.topics_of = [array("I") for _ in range(brokers)]
         # A Java broker sends its topics in hash order.
         for topic in rng.sample(range(topics), topics):
-            for broker in rng.sample(range(brokers), SPREAD):
+            for broker in rng.sample(range(brokers), spread):
                 self.topics_of[broker].append(topic)
 
     def table(self, broker: int) -> TopicTable:

@@ -50,6 +50,10 @@ FLEET_STATES = {
 
 # By the name in the page's marker: the workloads with their labels, and the columns by their keys in `figures`.
 TABLES = {
+    "steady": (
+        {"steady": "90 brokers", "steady_tenfold": "900 brokers"},
+        {"cpuPercent": "CPU of all, % of a core", "lookupsPerSecond": "lookups per second", "residentMiB": "resident memory per node, MiB"},
+    ),
     "fleet": ({"fleet": "irregular fleet"}, {"registerCpuSeconds": "CPU to register the fleet, s", **LOAD}),
     "fleet-burst": (
         {"fleet_burst": "burst"},
@@ -144,6 +148,16 @@ TABLES = {
             "snapshotMs": "snapshot",
             "backupMs": "backup",
             "besideReportsMs": "a registration beside reports",
+        },
+    ),
+    "overload": (
+        {"overload": "overload"},
+        {
+            "handshakesMs": "150 handshakes, ms",
+            "clusterInfoMs": "150 requests of code 106, ms",
+            "registrationsMs": "60 changed registrations, ms",
+            "failed": "failed",
+            "cpuPercent": "CPU, % of the core",
         },
     ),
     "outage": ({"outage": "killed", "silence": "silent"}, {"outageMs": "first acknowledged write after, ms"}),

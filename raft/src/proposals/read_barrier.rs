@@ -12,7 +12,7 @@ use openraft::{LinearizerOption, ReadPolicy};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// Minimum interval between rounds under load, so that more callers share each round.
@@ -30,6 +30,9 @@ pub(crate) struct ReadBarrier {
     rounds_started: AtomicU64,
     /// The last successful round. Locked while the next one runs.
     last_round: Mutex<Option<Round>>,
+    /// The number and index of a recent round. The lock passes from one caller to the next, which on a saturated node
+    /// takes a turn of all connections each. This wakes them together.
+    confirmed: watch::Sender<(u64, u64)>,
 }
 
 /// One confirmation of this node's leadership by a quorum.
@@ -52,7 +55,16 @@ impl ReadBarrier {
     ) -> Self {
         let rounds_started = AtomicU64::new(0);
         let last_round = Mutex::new(None);
-        Self { local, raft, witness, monitor, leader, rounds_started, last_round }
+        Self {
+            local,
+            raft,
+            witness,
+            monitor,
+            leader,
+            rounds_started,
+            last_round,
+            confirmed: watch::Sender::default(),
+        }
     }
 
     /// Obtains a read index and waits until this node has applied it.
@@ -107,7 +119,12 @@ impl ReadBarrier {
             return self.ask_all_voters(deadline).await;
         }
         let started_before = self.rounds_started.load(Ordering::SeqCst);
-        let mut last = self.last_round.lock().await;
+        let mut confirmed = self.confirmed.subscribe();
+        let mut last = tokio::select! {
+            biased;
+            last = self.last_round.lock() => last,
+            Ok(round) = confirmed.wait_for(|(number, _)| *number > started_before) => return Some(round.1),
+        };
         match &mut *last {
             Some(round) if round.number > started_before => {
                 round.is_shared = true;
@@ -128,6 +145,9 @@ impl ReadBarrier {
             (self.ask_all_voters(deadline).await?, paused_until.or(Some(started + WITNESS_BACKOFF)))
         };
         *last = Some(Round { number, started, index, is_shared: false, witness_paused_until });
+        // In this order, the first caller that waits gets the lock, and notes that the round is shared.
+        drop(last);
+        self.confirmed.send_replace((number, index));
         Some(index)
     }
 

@@ -2,6 +2,7 @@
 
 use crate::common::{Cluster, eventually, in_secs, put, put_in};
 use bytes::Bytes;
+use futures_util::FutureExt;
 use raft::{Phase, RequestError, SnapshotPolicy};
 use std::time::Duration;
 use storage::limits::PEER_FRAME_BYTES_MAX;
@@ -30,6 +31,25 @@ async fn any_node_accepts_commands() {
         assert_eq!(node.status().alerts, "");
         assert_eq!(node.status().members.len(), 3);
     }
+    cluster.stop().await;
+}
+
+/// On a saturated node, a task that another wakes runs only after all others. Polling the last reader first does the same.
+#[tokio::test(start_paused = true)]
+async fn readers_that_share_a_round_do_not_wake_each_other_in_turn() {
+    let cluster = Cluster::started(3, |_| ()).await;
+    let leader = cluster.node(cluster.leader().await);
+    let mut readers: Vec<_> = (0..100).map(|_| Box::pin(leader.read_barrier(in_secs(60)))).collect();
+    assert!(readers.iter_mut().all(|reader| tokio::task::unconstrained(reader).now_or_never().is_none()));
+    readers.reverse();
+    for _ in 0..10 {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+        readers.retain_mut(|reader| {
+            tokio::task::unconstrained(reader).now_or_never().map(Result::unwrap).is_none()
+        });
+    }
+    assert_eq!(readers.len(), 0);
+    drop(readers);
     cluster.stop().await;
 }
 

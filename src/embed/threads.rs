@@ -4,7 +4,7 @@
 use super::access::Access;
 use super::{Error, log_context};
 use crate::node::{Listeners, RunningNode};
-use crate::rocketmq_port::Port;
+use crate::rocketmq_port::{IO_EVENTS_MAX, Port};
 use crate::run::{Launch, consensus_runtime};
 use crate::util::advice;
 use parking_lot::Mutex;
@@ -99,6 +99,7 @@ fn run(
     let Resources { workers, reserved, directory } = resources;
     let mut builder = Builder::new_multi_thread();
     builder.thread_name(thread::current().name().unwrap_or_default()).on_thread_stop(log_context::leave);
+    builder.max_io_events_per_tick(IO_EVENTS_MAX);
     let runtime = builder.worker_threads(workers).on_thread_start(enter.clone()).enable_all().build();
     let runtime = runtime.map_err(no_thread)?;
     let consensus = consensus_runtime::build(&mut builder, enter)?;

@@ -139,8 +139,11 @@ pub fn main() -> ExitCode {
 fn runtime_for(command: &Command) -> Result<Runtime, String> {
     let no_thread = |error| advice::no_thread(&error);
     raft::util::try_threads(1).map_err(no_thread)?;
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| match error.kind() {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if matches!(command, Command::Serve(_)) {
+        builder.max_io_events_per_tick(crate::rocketmq_port::IO_EVENTS_MAX);
+    }
+    let runtime = builder.enable_all().build().map_err(|error| match error.kind() {
         // Another process of the user may have taken the last thread since the trial.
         std::io::ErrorKind::WouldBlock => no_thread(error),
         _ => format!("cannot start the runtime: {error}"),

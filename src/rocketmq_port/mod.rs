@@ -114,6 +114,11 @@ struct Warnings {
     listen: WarnLimit,
 }
 
+/// How many ready sockets the runtime that serves this port may take from the kernel at once. With fewer than the 61 tasks
+/// that tokio runs between two polls, the backlog of a saturated node stays in the kernel. A request that has begun then
+/// goes on at once after each wait, and not behind all busy connections.
+pub(crate) const IO_EVENTS_MAX: usize = 32;
+
 /// Backoff after a failed accept, for example when out of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 /// How long a stopping server waits for its connections to close.

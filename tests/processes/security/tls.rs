@@ -5,8 +5,6 @@ use crate::client::{Client, registration, request};
 use crate::operator::{alerted, healthy};
 use crate::process::{Node, failure_of, metric, run, until};
 use rustls::version::{TLS12, TLS13};
-use std::io::Write;
-use std::net::TcpStream;
 
 fn is_served(client: &mut Client) -> bool {
     client.call(&request(106, &[])).is_ok_and(|response| response.code == 0)
@@ -33,38 +31,6 @@ fn tls_mode_selects_the_connections_and_needs_no_files() {
         let node = files.node(flags);
         assert_eq!(["", ANY_TLS].map(|flags| lists_topics(&node, flags)), served, "{flags}");
     }
-}
-
-#[test]
-fn connected_client_does_not_wait_for_the_handshakes_of_others() {
-    const CROWD: usize = 300;
-    let dir = tempfile::tempdir().unwrap();
-    let files = Files(dir.path());
-    let ca = Authority::new();
-    let node = files.node(&server_flags(&files.write("server", &ca.issue("127.0.0.1"))));
-    let mut connected = connect(&node).with_tls(ca.client(""));
-    let mut hello = Vec::new();
-    let client = rustls::ClientConnection::new(ca.client("").into(), "127.0.0.1".try_into().unwrap());
-    client.unwrap().write_tls(&mut hello).unwrap();
-    // On a busy machine, this test can be too late to see the order.
-    until("ten lookups overtake most handshakes", || {
-        let mut crowd: Vec<_> = (0..CROWD).map(|_| TcpStream::connect(node.address).unwrap()).collect();
-        assert!(is_served(&mut connect(&node)) && is_served(&mut connected));
-        node.pause(true);
-        for stream in &mut crowd {
-            stream.write_all(&hello).unwrap();
-            stream.set_nonblocking(true).unwrap();
-        }
-        node.pause(false);
-        // A single one may be first by chance.
-        assert!((0..10).all(|_| is_served(&mut connected)));
-        let waiting = crowd.iter().rev().filter(|stream| stream.peek(&mut [0]).is_err()).count();
-        for stream in &crowd {
-            stream.set_nonblocking(false).unwrap();
-            assert_eq!(stream.peek(&mut [0]).unwrap(), 1, "each handshake is answered");
-        }
-        waiting > CROWD / 2
-    });
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Expensive work takes turns on a few threads.
+//! Expensive work queues for a few threads.
 
 use crate::client::{Client, registration, request};
 use crate::operator::healthy;

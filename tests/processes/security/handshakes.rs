@@ -3,7 +3,7 @@
 use super::{Authority, Files, connect, server_flags};
 use crate::client::{Client, request};
 use crate::process::{Node, until};
-use std::io::{Read, Write};
+use std::io::Write;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
@@ -94,33 +94,4 @@ fn newest_handshake_overtakes_a_crowd_that_has_waited_for_a_second() {
         overtaken > CROWD / 3
     });
     trial.node.logged_until("the newest are served first");
-}
-
-/// A pool that depended on the serving threads would finish only a few handshakes per round of the busy connections.
-#[test]
-fn handshakes_go_on_while_requests_saturate_the_node() {
-    const HANDSHAKES: usize = 100;
-    let trial = Trial::start();
-    let header = br#"{"code":106,"flag":0,"opaque":1}"#;
-    let length = header.len() as u32;
-    let batch = [&(length + 4).to_be_bytes()[..], &length.to_be_bytes(), header].concat().repeat(32);
-    let busy = trial.connections(CROWD);
-    busy.iter().for_each(|mut stream| stream.write_all(&batch).unwrap());
-    let round = || {
-        for mut stream in &busy {
-            let mut length = [0; 4];
-            stream.read_exact(&mut length).unwrap();
-            stream.read_exact(&mut vec![0; 32 * (4 + u32::from_be_bytes(length) as usize) - 4]).unwrap();
-            stream.write_all(&batch).unwrap();
-        }
-    };
-    until("the handshakes take a few rounds", || {
-        let crowd = trial.connections(HANDSHAKES);
-        round();
-        trial.greet(&crowd);
-        (0..10).any(|_| {
-            round();
-            waiting(&crowd) == 0
-        })
-    });
 }

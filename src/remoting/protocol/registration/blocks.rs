@@ -1,6 +1,6 @@
 //! Block digests of a topic table, so that a broker's next registration is parsed only where it differs.
 //!
-//! A broker with thousands of topics resends all of them whenever one changes. Parsing a topic costs twenty
+//! A broker with thousands of topics resends all of them whenever one changes. Parsing a topic costs several
 //! times as much as hashing its bytes, so a node keeps one digest per block of topics and skips the blocks
 //! that it has already seen.
 

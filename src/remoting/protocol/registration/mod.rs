@@ -9,6 +9,7 @@ mod compressed;
 mod excess;
 mod header;
 mod plain;
+mod shapes;
 
 pub use blocks::Blocks;
 pub(crate) use blocks::name_digest;
@@ -18,6 +19,7 @@ use super::{Reply, name_limits, remarks};
 use crate::remoting::wire::RemotingCommand;
 use blocks::SkippedTopics;
 use storage::command::{Basis, DataVersion, Name, QueueConfig, Registration, StaticTopicInfo, TopicConfig};
+use storage::sorted_by_name;
 
 /// Size limits for a registration. A registration that exceeds them is rejected entirely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -123,7 +125,7 @@ pub fn parse_part(
     let parsed = parse_body(header, body, known, limits)
         .map_err(|why| Reply::error(remarks::bad_body("registration", excess::explain(why, limits))))?;
     let (blocks, skipped) = parsed.table;
-    let topics = sorted(parsed.topics, |topic| &topic.topic);
+    let topics: Vec<_> = sorted_by_name(&parsed.topics, |topic| &topic.topic).into_iter().cloned().collect();
     let names_are_unique = topics.len() + skipped.topics == blocks.topics()
         && !skipped.may_contain(&blocks, topics.iter().map(|topic| &topic.topic));
     if !names_are_unique && skipped.topics > 0 {
@@ -142,7 +144,7 @@ pub fn parse_part(
         filter_servers: parsed.filter_servers,
         topics,
         basis: Basis::Whole,
-        static_infos: sorted(parsed.static_infos, |(topic, _)| topic),
+        static_infos: sorted_by_name(&parsed.static_infos, |(topic, _)| topic).into_iter().cloned().collect(),
     };
     // Skipped topics were already checked when their block was first parsed.
     name_limits::check_registration(&registration)?;
@@ -187,17 +189,6 @@ fn parse_body(
         return compressed::parse(body, header.version >= STATIC_TOPICS_SINCE, limits);
     }
     plain::parse_wrapper(body, known, limits.topics)
-}
-
-/// Sorts by name and removes duplicates. As in a Java map, the last occurrence wins.
-fn sorted<T>(mut items: Vec<T>, name: impl Fn(&T) -> &Name) -> Vec<T> {
-    if items.is_sorted_by(|a, b| name(a) < name(b)) {
-        return items;
-    }
-    items.reverse();
-    items.sort_by(|a, b| name(a).cmp(name(b)));
-    items.dedup_by(|next, kept| name(next) == name(kept));
-    items
 }
 
 /// Parses the body of QUERY_DATA_VERSION. Returns `None` if it is empty or null.

@@ -2,6 +2,7 @@
 
 use super::blocks::{BlockWalk, Blocks, SkippedTopics};
 use super::excess;
+use super::shapes::{Shape, Shapes};
 use super::{Body, FILTER_SERVERS_MAX};
 use crate::limits::{STATIC_QUEUES_MAX, TOPIC_QUEUES_MAX};
 use crate::remoting::wire::json::{Event, Reader};
@@ -109,10 +110,10 @@ fn queue_datas(reader: &mut Reader<'_>) -> Parsed<Vec<(Name, QueueConfig)>> {
         if queues.len() == TOPIC_QUEUES_MAX {
             return Err(excess::QUEUE_DATAS);
         }
-        enter(reader)?;
         let defaults = QueueConfig { read: 0, write: 0, perm: 0, sys_flag: 0 };
-        let (broker, config) = queue_config(reader, "brokerName", defaults)?;
-        queues.push((broker.ok_or("a queueDatas entry has no brokerName")?, config));
+        let (broker, shape) =
+            queue_config(reader, "brokerName", defaults)?.ok_or("a queueDatas entry has no brokerName")?;
+        queues.push((broker, shape.queues));
     }
     Ok(queues)
 }
@@ -158,6 +159,7 @@ fn topics(
 ) -> Parsed<(Vec<TopicConfig>, (Blocks, SkippedTopics))> {
     let mut topics = Vec::new();
     let mut walk = BlockWalk::new(known);
+    let mut shapes = Shapes::default();
     if !enter_or_null(reader)? {
         return Ok((topics, walk.end()));
     }
@@ -172,16 +174,14 @@ fn topics(
         }
         let before = reader.clone();
         reader.name()?;
-        enter(reader)?;
-        let (topic, queues) = queue_config(reader, "topicName", DEFAULT_QUEUES)?;
-        let topic = topic.ok_or("a topic has no topicName")?;
+        let config = topic(reader, &mut shapes)?;
         let bytes = text.len() - reader.rest().len();
-        if let Some(bytes) = walk.read(&topic, text, bytes) {
+        if let Some(bytes) = walk.read(&config.topic, text, bytes) {
             *reader = before;
             reader.advance(bytes);
             continue;
         }
-        topics.push(TopicConfig { topic, queues });
+        topics.push(config);
     }
     if walk.topics() > max {
         return Err(excess::TOPICS);
@@ -189,12 +189,26 @@ fn topics(
     Ok((topics, walk.end()))
 }
 
-/// Parses the queue configuration of a topic or broker, along with the name in the `name_key` field.
-fn queue_config(
-    reader: &mut Reader<'_>,
+fn topic<'a>(reader: &mut Reader<'a>, shapes: &mut Shapes<'a>) -> Parsed<TopicConfig> {
+    if let Some(config) = shapes.read(reader) {
+        return Ok(config);
+    }
+    let (topic, shape) =
+        queue_config(reader, "topicName", DEFAULT_QUEUES)?.ok_or("a topic has no topicName")?;
+    let queues = shape.queues;
+    shapes.add(shape);
+    Ok(TopicConfig { topic, queues })
+}
+
+/// Parses the queue configuration of a topic or broker, along with the name in the `name_key` field. Returns
+/// `None` if there is no name.
+fn queue_config<'a>(
+    reader: &mut Reader<'a>,
     name_key: &str,
     defaults: QueueConfig,
-) -> Parsed<(Option<Name>, QueueConfig)> {
+) -> Parsed<Option<(Name, Shape<'a>)>> {
+    let start = reader.clone();
+    enter(reader)?;
     let mut name = None;
     let mut config = defaults;
     while let Some(key) = reader.key()? {
@@ -203,11 +217,15 @@ fn queue_config(
             "writeQueueNums" => config.write = reader.int()?.unwrap_or(defaults.write),
             "perm" => config.perm = reader.int()?.unwrap_or(defaults.perm),
             "topicSysFlag" => config.sys_flag = reader.int()?.unwrap_or(defaults.sys_flag),
-            key if key == name_key => name = reader.text()?.as_deref().map(Name::new),
+            key if key == name_key => {
+                let before = reader.read_since(&start);
+                name = reader.text()?.map(|text| (before, Name::new(text), reader.clone()));
+            }
             _ => reader.skip()?,
         }
     }
-    Ok((name, config))
+    Ok(name
+        .map(|(before, name, end)| (name, Shape { before, after: reader.read_since(&end), queues: config })))
 }
 
 fn static_infos(reader: &mut Reader<'_>, max: usize) -> Parsed<Vec<(Name, StaticTopicInfo)>> {

@@ -433,6 +433,39 @@ proptest::proptest! {
     }
 }
 
+/// Pieces of a topic's object. Few, so that shapes repeat, and chosen to resemble each other around the name.
+const BEFORE_NAME: [&str; 4] =
+    ["", r#""perm":4,"#, r#""topicName":"first","#, r#""attributes":{"topicName":"x"},"#];
+const NAMES: [&str; 9] =
+    [r#""t@""#, r#" "t@""#, "'t@'", r#""t\"@""#, "1@", r#"["t@"]"#, r#""t@","perm":2"#, "null", r#""t@"x"#];
+const AFTER_NAME: [&str; 6] =
+    ["", " ", r#","perm":1"#, r#","perm":12"#, r#","topicName":"last@""#, r#","perm":[]"#];
+
+proptest::proptest! {
+    #[test]
+    fn topic_is_parsed_the_same_whatever_precedes_it(
+        pieces in proptest::collection::vec((0..BEFORE_NAME.len(), 0..NAMES.len(), 0..AFTER_NAME.len()), 1..60),
+    ) {
+        let table = |entries: &[String]| {
+            wrapped(&format!(r#""topicConfigTable":{{{}}}"#, entries.join(","))).map(|parsed| parsed.topics)
+        };
+        let (mut valid, mut expected) = (Vec::new(), Vec::new());
+        for (number, (before, name, after)) in (10..).zip(pieces) {
+            let entry = format!(r#""k":{{{}"topicName":{}{}}}"#, BEFORE_NAME[before], NAMES[name], AFTER_NAME[after]);
+            valid.push(entry.replace('@', &number.to_string()));
+            match table(&valid[valid.len() - 1..]) {
+                Ok(alone) => expected.extend(alone),
+                Err(refusal) => {
+                    proptest::prop_assert_eq!(table(&valid), Err(refusal));
+                    valid.pop();
+                }
+            }
+        }
+        expected.sort_by(|a, b| a.topic.cmp(&b.topic));
+        proptest::prop_assert_eq!(table(&valid), Ok(expected));
+    }
+}
+
 #[test]
 fn only_changed_blocks_are_parsed() {
     let topics: Vec<(u16, u8)> = (0..1000).map(|topic| (topic, 6)).collect();

@@ -107,7 +107,13 @@ impl<'a> Reader<'a> {
         self.text.as_bytes().get(self.at..).unwrap_or_default()
     }
 
-    /// Skips `bytes` bytes, which must be complete entries of the current object, starting at its next key.
+    /// Returns the input that was read since `earlier` was cloned from this reader.
+    #[must_use]
+    pub fn read_since(&self, earlier: &Self) -> &'a [u8] {
+        self.since(earlier.at).as_bytes()
+    }
+
+    /// Skips `bytes` bytes that are known to be valid here. They must end right before or after a value.
     pub fn advance(&mut self, bytes: usize) {
         self.at += bytes;
         self.after_value = true;

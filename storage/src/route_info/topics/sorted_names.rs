@@ -1,11 +1,11 @@
 //! A sorted list of names that is fast to search.
 
 use crate::command::Name;
+use crate::name_order::{KEY_BYTES, key};
 use std::hint::black_box;
 use std::ops::Deref;
 
-/// Sorted, distinct names. Neighboring topics share long prefixes, and long names are stored on the heap, so a
-/// search compares integers made from the bytes after the common prefix, and reads few of the names.
+/// Sorted, distinct names. A search compares keys of the bytes after the common prefix, and reads few of the names.
 #[derive(Debug, Default)]
 pub(in crate::route_info) struct SortedNames {
     names: Box<[Name]>,
@@ -15,19 +15,9 @@ pub(in crate::route_info) struct SortedNames {
     keys: Box<[u64]>,
 }
 
-/// The number of leading bytes that a key holds.
-const KEY_BYTES: usize = 7;
 /// A search first compares every `STRIDE`th key. Unlike in a binary search, those reads do not depend on each
 /// other, so their cache misses overlap.
 const STRIDE: usize = 16;
-
-/// Packs the leading bytes, padded with zeros, and the capped length into an integer. Keys that differ order
-/// like the bytes. Equal keys mean equal bytes, unless there are more than [`KEY_BYTES`].
-fn key(bytes: &[u8]) -> u64 {
-    let head =
-        (0..KEY_BYTES).fold(0, |key, index| key << 8 | u64::from(bytes.get(index).copied().unwrap_or(0)));
-    head << 8 | bytes.len().min(KEY_BYTES + 1) as u64
-}
 
 /// Reads each cache line of `items`.
 pub(super) fn touch<T: Copy>(items: &[T]) {

@@ -1,7 +1,6 @@
 //! Computes the effect of a registration. This is the pure half of REGISTER_BROKER, shared by apply and the
 //! check before proposing.
 
-use crate::Position;
 use crate::cluster_version::Feature;
 use crate::command::{
     Basis, HEARTBEAT_TIMEOUT_DEFAULT_MS, MASTER_ID, Name, PERM_WRITE, QueueConfig, Registration,
@@ -9,6 +8,7 @@ use crate::command::{
 };
 use crate::outcome::{Outcome, RemovedBy};
 use crate::route_info::{BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo};
+use crate::{Position, sorted_by_name};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The changes that a registration would make, excluding anything already in the tables.
@@ -119,7 +119,7 @@ impl RouteInfo {
         if self.contradicts_controller(r) {
             return Err(Outcome::Outdated);
         }
-        let topics = sorted(&r.topics);
+        let topics = sorted_by_name(&r.topics, |config| &config.topic);
         let topic_count = match r.basis {
             Basis::Whole => u32::try_from(topics.len()).unwrap_or(u32::MAX),
             Basis::Difference { topic_count, .. } => topic_count,
@@ -177,7 +177,7 @@ impl RouteInfo {
     pub fn holds_topics(&self, r: &Registration) -> bool {
         let slots = self.groups.get(&r.broker).map_or(&[][..], |group| &group.brokers);
         let rule = TopicRule::of(r, &kept_slots(r, slots), true);
-        self.topics_to_put(r, &sorted(&r.topics), &rule, 1).is_empty()
+        self.topics_to_put(r, &sorted_by_name(&r.topics, |config| &config.topic), &rule, 1).is_empty()
     }
 
     /// Returns whether the id's holder in this cluster has a higher state version.
@@ -331,13 +331,4 @@ fn same_live(a: &BrokerLiveInfo, b: &BrokerLiveInfo) -> bool {
         && a.data_version == b.data_version
         && a.timeout_ms == b.timeout_ms
         && a.ha_address == b.ha_address
-}
-
-/// Sorts topics by name and removes duplicates. The last occurrence wins.
-fn sorted(topics: &[TopicConfig]) -> Vec<&TopicConfig> {
-    if topics.is_sorted_by(|a, b| a.topic < b.topic) {
-        return topics.iter().collect();
-    }
-    let by_name: BTreeMap<&Name, &TopicConfig> = topics.iter().map(|t| (&t.topic, t)).collect();
-    by_name.into_values().collect()
 }

@@ -82,6 +82,14 @@ pub(crate) const LOST_TOPICS_MAX: usize = 1_000_000;
 
 /// Audit records of each kind, refused and allowed. Each ring stays under 1 MiB.
 pub(crate) const AUDIT_RECORDS_MAX: usize = 1_000;
+/// The memory of the table of callers. Rows with a connection stay beyond it, without their topics.
+pub(crate) const CALLERS_BYTES_MAX: usize = 64 << 20;
+/// How long a caller's row outlives its connections.
+pub(crate) const CALLERS_KEPT_FOR: std::time::Duration = std::time::Duration::from_hours(7 * 24);
+/// Rows per address. Its further callers share one more.
+pub(crate) const CALLERS_PER_ADDRESS_MAX: usize = 16;
+/// Topics per caller. Beyond this limit, the caller may use any.
+pub(crate) const CALLER_TOPICS_MAX: usize = 1_024;
 /// Tracked addresses that have sent a signed write. Beyond this limit, all are forgotten.
 pub(crate) const KNOWN_WRITERS_MAX: usize = 16_384;
 /// The size at which the log file is rotated.

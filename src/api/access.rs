@@ -51,7 +51,7 @@ mod tests {
         const PARTIAL: &str = "status cluster controller";
         const READER: &str = "settings config route cluster/route topics cluster/topics topics/lost brokers fleet views kv \
                               kv/entries changes history watch";
-        const TOKEN: &str = "log users requests";
+        const TOKEN: &str = "log users requests clients";
         for route in ALL {
             let name = route.path.strip_prefix("/api/v1/").unwrap_or_default();
             let is_in = |list: &str, word| list.split_whitespace().any(|listed| listed == word);

@@ -57,11 +57,12 @@ routes! {
     HISTORY: GET "/api/v1/history", Reader, HistoryQuery => MarkedHistory;
     WATCH: GET "/api/v1/watch", Reader, WatchQuery => Raw;
 
-    // A backup contains the users' secrets, and the other three reveal who does what.
+    // A backup contains the users' secrets, and the others reveal who does what.
     BACKUP: GET "/api/v1/backup", CurrentToken, BackupQuery => Raw;
     LOG: GET "/api/v1/log", Token, () => Raw;
     USERS: GET "/api/v1/users", Token, Freshness => Vec<UserView>;
     REQUESTS: GET "/api/v1/requests", Token, AuditQuery => Vec<MemberAnswer<Vec<RequestRecord>>>;
+    CLIENTS: GET "/api/v1/clients", Token, ClientsQuery => ClientsPage;
 
     SET_ACCESS: POST "/api/v1/settings", CurrentToken, AccessSetting => AccessSetting;
     CHANGE_USER: POST "/api/v1/users", CurrentToken, UserChangeRequest => Vec<UserView>;

@@ -6,6 +6,7 @@ pub(crate) mod arguments;
 pub(crate) mod brokers;
 pub(crate) mod cause;
 pub(crate) mod client;
+pub(crate) mod clients;
 pub(crate) mod cluster_status;
 pub(crate) mod compare;
 pub(crate) mod controller;

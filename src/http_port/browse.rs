@@ -3,7 +3,7 @@
 
 use super::lists::{self, Lookup};
 use super::serve::Serve;
-use super::{member_lookups, replies};
+use super::{clients, member_lookups, replies};
 use crate::api::{MemberAnswer, routes};
 use crate::namesrv::handlers::NodeSettings;
 use crate::node::RunningNode;
@@ -30,6 +30,11 @@ pub(super) fn router(running: RunningNode, own: NodeSettings) -> Router {
     Router::new()
         .serve(&routes::REQUESTS, |State(running), Extension(caller), Query(query)| {
             all(running, Lookup::Requests(query), caller)
+        })
+        .serve(&routes::CLIENTS, async |State(running), Extension(caller), Query(query)| {
+            let deadline = Instant::now() + RESPONSE_TIMEOUT;
+            let answers = ask_all(&running, &Lookup::Clients(query), &caller, deadline).await;
+            replies::json(|| clients::page(answers)).await
         })
         .serve(&routes::CHANGES, |State(running): State<RunningNode>, Query(query)| {
             read_local(running.node, move |table| lists::changes(table, &query))

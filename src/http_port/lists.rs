@@ -6,8 +6,8 @@ mod topics;
 use super::history::{Handovers, add_topic_details};
 use super::route::{route_body, route_json};
 use crate::api::{
-    ChangesQuery, KvColumn, KvEntry, KvPageQuery, LostTopic, LostTopicsPage, LostTopicsQuery, Page,
-    RecordView, RouteLookup, RouteQuery, SectionedRecord, TopicsQuery,
+    ChangesQuery, ClientsQuery, KvColumn, KvEntry, KvPageQuery, LostTopic, LostTopicsPage, LostTopicsQuery,
+    Page, RecordView, RouteLookup, RouteQuery, SectionedRecord, TopicsQuery,
 };
 use crate::namesrv::health::{OrderEntry, Routeless};
 use crate::namesrv::suspensions::routed_queues;
@@ -24,13 +24,14 @@ const PAGE_ITEMS: usize = 50;
 /// KV values are truncated to this size in lists.
 const VALUE_BYTES_MAX: usize = 1 << 10;
 
-/// A JSON query between nodes, used to compare routes and to collect audit logs.
+/// A JSON query between nodes, used to compare routes and to collect audit logs and callers.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Lookup {
     Topics(TopicsQuery),
     Route(RouteQuery),
     Requests(AuditQuery),
+    Clients(ClientsQuery),
     /// The groups that the alert with this key is about.
     TroubledGroups(String),
     /// When each secret was last used.
@@ -42,6 +43,7 @@ impl Lookup {
         let table = &running.node.table();
         match self {
             Self::Requests(query) => json!(running.service.audit.records(query)),
+            Self::Clients(query) => json!(super::clients::part(running, table, query)),
             Self::SecretUses {} => json!(running.service.audit.secret_uses.of_users(table)),
             Self::Topics(query) => json!(topics::list(table, query)),
             Self::Route(RouteQuery { topic }) => json!(route(table, topic)),

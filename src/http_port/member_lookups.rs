@@ -27,7 +27,7 @@ impl Relayed {
     fn is_admitted(&self, running: &RunningNode, table: &RouteInfo) -> bool {
         let is_admitted_here = match self.lookup {
             Lookup::Topics(_) | Lookup::Route(_) => running.server.access().lets_read(&self.caller, table),
-            Lookup::Requests(_) | Lookup::TroubledGroups(_) | Lookup::SecretUses {} => {
+            Lookup::Requests(_) | Lookup::Clients(_) | Lookup::TroubledGroups(_) | Lookup::SecretUses {} => {
                 self.caller.role(table) == Some(Role::Operator)
             }
         };

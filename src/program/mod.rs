@@ -10,8 +10,8 @@ mod serve;
 mod signals;
 
 use crate::cli::{
-    Failure, alerts, brokers, compare, controller, data, debug, docs, drain, identity, kv, members, output,
-    route, settings, status, token, topics, transfer, users, views, watch, why,
+    Failure, alerts, brokers, clients, compare, controller, data, debug, docs, drain, identity, kv, members,
+    output, route, settings, status, token, topics, transfer, users, views, watch, why,
 };
 use crate::node::logging::{self, LogFormat};
 use crate::tools::{bench, chaos, dev, play};
@@ -64,6 +64,8 @@ enum Command {
     Controller(controller::Args),
     /// Show who changed a topic, broker, setting, KV entry, user or view and when, or show the audit log
     Why(why::Args),
+    /// List who has called the nodes: who uses a topic or a user, and who is or would be refused
+    Clients(clients::Args),
     /// Stream all changes, or those of one topic; with --json, one document per line
     Watch(watch::Args),
     /// Read and change the KV configuration
@@ -171,6 +173,7 @@ async fn run(command: Command) -> Result<(), Failure> {
         Command::Views(args) => views::run(&args).await,
         Command::Controller(args) => controller::run(args).await,
         Command::Why(args) => why::run(&args).await,
+        Command::Clients(args) => clients::run(&args).await,
         Command::Watch(args) => watch::run(&args).await,
         Command::Kv(args) => kv::run(&args).await,
         Command::Settings(args) => settings::run(&args).await,

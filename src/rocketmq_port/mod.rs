@@ -32,6 +32,7 @@ pub use socket::ClientStream;
 use crate::liveness::SessionId;
 use crate::namesrv::service::{PortState, Service};
 use crate::remoting::wire::Serialization;
+use crate::security::access::callers::Callers;
 use crate::security::access::{AccessRules, KnownWriters};
 use crate::security::credentials::Current;
 use admission::Admission;
@@ -79,6 +80,7 @@ struct ServerContext {
     admission: Admission,
     registry: Registry,
     writers: KnownWriters,
+    callers: Arc<Callers>,
     /// The next session id.
     next_session: AtomicU64,
     warnings: Warnings,
@@ -143,6 +145,7 @@ impl Server {
             admission,
             registry: Registry::default(),
             writers: KnownWriters::default(),
+            callers: Arc::default(),
             next_session: AtomicU64::new(1),
             warnings: Warnings::default(),
             listening: watch::Sender::default(),
@@ -167,6 +170,10 @@ impl Server {
     #[must_use]
     pub fn access(&self) -> &AccessRules {
         &self.context.options.access
+    }
+
+    pub(crate) fn callers(&self) -> &Callers {
+        &self.context.callers
     }
 
     /// Subscribes to changes in the port's listening state.

@@ -427,6 +427,14 @@ paths:
       responses:
         "200": {description: One element per member}
 
+  /api/v1/clients:
+    get:
+      operationId: listClients
+      tags: [users]
+      summary: The callers of the RocketMQ port, as all members have seen them
+      responses:
+        "200": {description: One page}
+
 components:
   securitySchemes:
     token:

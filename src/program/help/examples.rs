@@ -55,6 +55,8 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ("why", "Show who changed a setting", "why setting orderMessageEnable"),
     ("why", "Show elections and membership changes", "why --section cluster"),
     ("why", "Show refused requests", "why --refused"),
+    ("clients", "Show who uses a topic", "clients --topic orders"),
+    ("clients", "Show who was or would be refused during the last day", "clients --refused --since 1d"),
     ("watch", "Follow a topic's route", "watch orders"),
     ("watch", "Stream all changes after revision 1200 to a program", "watch --from 1200 --json"),
     ("kv", "List all entries", "kv list"),

@@ -5,7 +5,10 @@ use std::fmt::Write;
 
 const GROUPS: [(&str, &[&str]); 7] = [
     ("Commands to run nodes", &["serve", "dev"]),
-    ("Commands to inspect a cluster", &["status", "alerts", "route", "why", "watch", "compare", "debug"]),
+    (
+        "Commands to inspect a cluster",
+        &["status", "alerts", "route", "why", "clients", "watch", "compare", "debug"],
+    ),
     ("Commands for brokers", &["brokers", "topics", "controller", "views"]),
     ("Commands for nodes", &["members", "drain", "transfer", "probe", "token"]),
     ("Commands for data", &["kv", "settings", "users", "backup", "restore", "recover", "verify"]),

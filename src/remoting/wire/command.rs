@@ -80,6 +80,20 @@ impl Language {
     }
 }
 
+/// Returns the release that a [version number](RemotingCommand::version) stands for, or `None` for 0.
+///
+/// From 4.0.0 to 5.9.9, RocketMQ reserves ten minor releases with ten patches each, and a snapshot before each patch.
+pub(crate) fn release_name(version: i32) -> Option<String> {
+    const FIRST: i32 = 212;
+    match version.saturating_sub(FIRST) {
+        n @ 0..400 => {
+            let suffix = if n % 2 == 0 { "-SNAPSHOT" } else { "" };
+            Some(format!("{}.{}.{}{suffix}", 4 + n / 200, n / 20 % 10, n / 2 % 10))
+        }
+        _ => (version != 0).then(|| format!("#{version}")),
+    }
+}
+
 /// The bit of [`RemotingCommand::flag`] that marks a response.
 pub const FLAG_RESPONSE: i32 = 1;
 /// The bit of [`RemotingCommand::flag`] that marks a oneway request, which expects no response.
@@ -196,4 +210,20 @@ pub struct Head<'a> {
     pub remark: Option<&'a str>,
     /// The fields of the request or response.
     pub ext: Option<&'a ExtFields>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::release_name;
+
+    /// The named numbers are those of `MQVersion` in RocketMQ 5.5.1.
+    #[test]
+    fn releases_have_rocketmqs_names() {
+        let names = [0, 37, 232, 407, 413, 515, 611, 612, i32::MIN]
+            .map(|version| release_name(version).unwrap_or_default());
+        assert_eq!(
+            names,
+            ["", "#37", "4.1.0-SNAPSHOT", "4.9.7", "5.0.0", "5.5.1", "5.9.9", "#612", "#-2147483648"]
+        );
+    }
 }

@@ -25,6 +25,7 @@ mod template;
 
 pub mod codes;
 
+pub(crate) use command::release_name;
 pub use command::{FLAG_ONEWAY, FLAG_RESPONSE, Head, Language, RemotingCommand, Serialization};
 pub use decoder::{Decoder, TLS_HANDSHAKE, Transport, WireError};
 pub use encode::{encode, encode_head};

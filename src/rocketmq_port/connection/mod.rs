@@ -18,6 +18,7 @@ use super::worker::{PeerWait, Task};
 use crate::liveness::{Close, ClosedBy, SessionId};
 use crate::namesrv::service::Session;
 use crate::remoting::wire::Decoder;
+use crate::security::access::callers::CallerNotes;
 use buffered_stream::BufferedStream;
 use end_reason::EndReason;
 use std::collections::VecDeque;
@@ -58,6 +59,7 @@ struct Connection<S> {
     opened_at: u64,
     accepted: Instant,
     usage: Usage,
+    caller: CallerNotes,
     /// Whether the peer has sent a request that only brokers send.
     is_broker: bool,
     /// Whether the read buffer may hold a complete frame.
@@ -95,6 +97,7 @@ pub(super) fn serve<S: ClientStream>(
             opened_at: context.service.revision(),
             accepted: Instant::now(),
             usage: Usage::Nothing,
+            caller: CallerNotes::default(),
             worker: None,
             is_broker: false,
             undecoded: false,

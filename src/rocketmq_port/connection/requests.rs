@@ -14,6 +14,7 @@ use crate::rocketmq_port::response_times::ResponseRun;
 use crate::rocketmq_port::shedding::Usage;
 use crate::rocketmq_port::socket::ClientStream;
 use crate::rocketmq_port::worker::{self, AuditedChange, RequestContext, Task};
+use crate::security::access::callers::Call;
 use crate::security::access::{
     AclMode, AuditedRequest, Checked, Denial, NEEDED_ROLE_FIELD, Verdict, role_for, writes,
 };
@@ -123,7 +124,10 @@ impl<S: ClientStream> Connection<S> {
         command: &RemotingCommand,
         table: &'t RouteInfo,
     ) -> Result<Option<&'t Name>, Reply> {
-        let Checked { user, objection } = self.context.options.access.check(command, self.peer.ip(), table);
+        let (address, at) = (self.peer.ip(), self.stream.last_moved);
+        let checked = self.context.options.access.check(command, address, table);
+        self.caller.note(&self.context.callers, Call { address, at, command, checked: &checked, table });
+        let Checked { user, objection } = checked;
         let user =
             user.inspect(|proof| self.context.service.audit.note_use(*proof, table)).map(|proof| proof.name);
         let Some((verdict, denial)) = objection else {

@@ -4,8 +4,7 @@
 //! log rate limits for changes and for reads, so that a flood of unauthenticated reads cannot hide a change
 //! or an attempted one.
 
-use super::signature::ACCESS_KEY;
-use super::{Proof, SecretUses, is_change};
+use super::{Proof, SecretUses, access_key, is_change};
 use crate::limits::AUDIT_RECORDS_MAX;
 use crate::remoting::wire::RemotingCommand;
 use parking_lot::{Mutex, MutexGuard};
@@ -77,8 +76,7 @@ impl AuditedRequest {
     /// Describes a request on the RocketMQ port. An unverified access key gets a `?` suffix, which no real
     /// key has.
     pub(crate) fn of(command: &RemotingCommand, peer: &Name, user: Option<&Name>) -> Self {
-        let claimed =
-            || command.field(ACCESS_KEY).filter(|key| !key.is_empty()).map(|key| claimed_name(key) + "?");
+        let claimed = || access_key(command).map(|key| claimed_name(key) + "?");
         let about: Vec<_> =
             SUBJECT_FIELDS.iter().filter_map(|key| command.field(key)).map(shortened).collect();
         Self {

@@ -2,10 +2,11 @@
 //!
 //! [`AccessRules::check`] is a pure function of the peer's address ([`Networks`]), the request's
 //! [`signature`], and the users and access settings in the tables.
-//! [`AuditLog`] keeps this node's records, including those for the HTTP port.
+//! [`AuditLog`] keeps this node's records, including those for the HTTP port, and [`callers`] sums up who has called.
 
 mod audit;
 mod broker_keys;
+pub(crate) mod callers;
 mod credential;
 pub(crate) mod http_signature;
 mod networks;
@@ -102,18 +103,21 @@ impl<'t> Proof<'t> {
             };
             Some(Self { name: full, role: user.role, secret: user.secrets.iter().find(is_used)? })
         };
-        let named = table.user(name);
-        let proof =
-            named.and_then(prove).or_else(|| table.users_with_prefix(&format!("{name}:")).find_map(prove));
-        proof.ok_or_else(|| match named {
+        Self::candidates(table, name).find_map(prove).ok_or_else(|| match table.user(name) {
             Some(_) => Denial::WrongSignature,
             None => Denial::UnknownUser(audit::claimed_name(name)),
         })
     }
 
+    /// Returns the users that `name` can stand for.
+    fn candidates(table: &'t RouteInfo, name: &str) -> impl Iterator<Item = (&'t Name, &'t User)> {
+        let longer =
+            std::iter::once_with(move || Vec::from_iter(table.users_with_prefix(&format!("{name}:"))));
+        table.user(name).into_iter().chain(longer.flatten())
+    }
+
     fn of_request(command: &RemotingCommand, table: &'t RouteInfo) -> Result<Self, Denial> {
-        let name =
-            command.field(signature::ACCESS_KEY).filter(|key| !key.is_empty()).ok_or(Denial::Unsigned)?;
+        let name = access_key(command).ok_or(Denial::Unsigned)?;
         Self::find(table, name, |secret| signature::verify(command, secret))
     }
 
@@ -122,6 +126,11 @@ impl<'t> Proof<'t> {
         let (name, sent) = split_token(token)?;
         Self::find(table, name, |secret| secret.expose().ct_eq(sent.as_bytes()).into()).ok()
     }
+}
+
+/// Returns the name that a request claims to be signed by.
+fn access_key(command: &RemotingCommand) -> Option<&str> {
+    command.field(signature::ACCESS_KEY).filter(|key| !key.is_empty())
 }
 
 /// Splits `NAME:SECRET` after the shortest name, so that no part of a secret is sent as the name.

@@ -10,6 +10,10 @@ check_secure() {
   check_secured_traffic
   check_secured_notice
   check 'nothing was refused so far' prints '^1$' count_lines refusals
+  check 'clients lists the brokers' prints 'broker \(secret 1\) +JAVA [45][.0-9]+ +broker ' over_http clients --user broker
+  check '  the Go client of a topic' prints 'client \(secret 1\) +GO ' over_http clients --topic FlowGo
+  check '  Java clients' prints 'client \(secret 1\) +JAVA [45][.0-9]+ +client +[1-9]' over_http clients
+  check '  and mqadmin' prints 'admin \(secret 1\) +JAVA ' over_http clients
   check_forgeries
   check 'status needs no credentials' soon "$BIN" status --addr "${address[0]}"
 }

@@ -215,6 +215,8 @@ fn users(api: &mut Api, node: &Node) {
     let put = json!({"change": "put", "accessKey": "ops", "role": "admin", "secrets": "open-sesame"});
     api.post(node, "users", &put);
     api.get(node, "users");
+    Client::connect(node.address).unwrap().call_ok(&RemotingCommand::request(106, 1));
+    api.get(node, "clients");
     api.expect(409, node, "POST /api/v1/users", &json!({"change": "delete", "accessKey": "ops"}));
     api.post(node, "users", &json!({"change": "delete", "accessKey": "ops", "force": true}));
     api.get(node, "requests");

@@ -59,7 +59,7 @@ fn valid_values(api: &Api, schema: &str) -> Vec<String> {
         "array" => vec![valid_values(api, &below(&schema, "items")).join(",")],
         "boolean" => vec!["true".to_owned()],
         "integer" => vec!["1".to_owned()],
-        _ => vec!["text".to_owned()],
+        _ => vec![described["examples"][0].as_str().unwrap_or("text").to_owned()],
     }
 }
 

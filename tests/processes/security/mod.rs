@@ -2,6 +2,7 @@
 
 mod acl_modes;
 mod audit;
+mod clients;
 mod handshakes;
 mod http;
 mod lagging;

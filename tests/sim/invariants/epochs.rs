@@ -45,6 +45,9 @@ impl Epochs {
         for group in groups {
             let state = table.controlled_group(&group);
             let view = View::of(&state);
+            if state.notes.adopted_epoch == Some(view.master_epoch) {
+                self.adopted(&group, &view);
+            }
             // A restored group gives no broker a role, and its epochs may be ones that the backup has missed.
             if !matches!(state.phase, GroupPhase::Restored { .. }) {
                 self.announced(&group, &view)?;
@@ -58,6 +61,15 @@ impl Epochs {
             revisions.insert(index, view);
         }
         Ok(())
+    }
+
+    /// Every epoch that the brokers show can be too low. So the latest master, and no other broker, may be adopted under
+    /// the epoch of a predecessor.
+    fn adopted(&mut self, group: &Name, view: &View) {
+        let masters = &mut self.groups.entry(group.clone()).or_default().masters;
+        if view.master.is_some() && masters.values().rev().find_map(|master| *master) == view.master {
+            masters.insert(view.master_epoch, view.master);
+        }
     }
 
     /// Checks a state from any source against all others.

@@ -82,6 +82,12 @@ impl World {
         lengths.chain(won_with).fold(1, usize::max)
     }
 
+    /// Returns the master if it was adopted under a lower epoch than its own, and so ignores the controller.
+    fn master_beyond_its_adoption(&self, group: &Name) -> Option<usize> {
+        let adopted = self.table().controlled_group(group).notes.adopted_epoch?;
+        self.master_of(group).filter(|master| self.groups.replicas[*master].state().master_epoch() > adopted)
+    }
+
     /// Does what the manual says about stores that do not repair themselves. Returns whether there was one.
     pub(super) fn repair_stores(&mut self) -> bool {
         let mut has_acted = self.groups.clean_old_ids(&self.table(), self.leader(), &self.outside);
@@ -90,6 +96,13 @@ impl World {
             let is_restored = self.record.lock().elections.is_restored(&group);
             if let Some(master) = self.groups.seemingly_deposed(&group).filter(|_| is_restored) {
                 self.elect(self.leader(), group, Some(master), true);
+                has_acted = true;
+                continue;
+            }
+            if let Some(master) = self.master_beyond_its_adoption(&group) {
+                self.record.occurred("adoption under an earlier epoch");
+                self.groups.replicas[master].die(true);
+                self.groups.replicas[master].start(&self.outside);
                 has_acted = true;
                 continue;
             }

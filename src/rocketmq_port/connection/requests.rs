@@ -14,7 +14,7 @@ use crate::rocketmq_port::response_times::ResponseRun;
 use crate::rocketmq_port::shedding::Usage;
 use crate::rocketmq_port::socket::ClientStream;
 use crate::rocketmq_port::worker::{self, AuditedChange, RequestContext, Task};
-use crate::security::access::callers::Call;
+use crate::security::access::callers::{Batch, Call};
 use crate::security::access::{
     AclMode, AuditedRequest, Checked, Denial, NEEDED_ROLE_FIELD, Verdict, role_for, writes,
 };
@@ -32,17 +32,19 @@ impl<S: ClientStream> Connection<S> {
     /// Decodes the buffered requests and dispatches each.
     pub(super) fn process_requests(&mut self) -> Result<(), WireError> {
         let mut run = ResponseRun::new(self.stream.last_moved);
-        let decoded = self.process_frames(&mut run);
+        let mut calls = Batch::new(run.received);
+        let decoded = self.process_frames(&mut run, &mut calls);
+        self.caller.flush(&mut calls);
         run.end(&self.context.counters.responses);
         decoded
     }
 
-    fn process_frames(&mut self, run: &mut ResponseRun) -> Result<(), WireError> {
+    fn process_frames(&mut self, run: &mut ResponseRun, calls: &mut Batch) -> Result<(), WireError> {
         // Load the table once per buffer: all connections contend on its reference count.
         let mut table = None;
         let mut decoded = false;
         while self.may_process_more() {
-            if !self.process_frame(&mut table, run)? {
+            if !self.process_frame(&mut table, run, calls)? {
                 self.undecoded = false;
                 break;
             }
@@ -73,6 +75,7 @@ impl<S: ClientStream> Connection<S> {
         &mut self,
         table: &mut Option<Arc<RouteInfo>>,
         run: &mut ResponseRun,
+        calls: &mut Batch,
     ) -> Result<bool, WireError> {
         let inbound = &mut self.stream.inbound.buffer;
         let before = inbound.len();
@@ -89,7 +92,7 @@ impl<S: ClientStream> Connection<S> {
                 command.code == request::GET_ROUTEINFO_BY_TOPIC && !ReadOptions::of(&command).wants_revision;
             self.usage = if is_plain_lookup { Usage::PlainLookups } else { Usage::Other };
         }
-        match self.authorize(&command, table) {
+        match self.authorize(&command, table, calls) {
             Ok(user) => self.begin(command, user, bytes, table, run),
             Err(refusal) => self.answer(command.code, opaque_of(&command), &refusal, run),
         }
@@ -123,10 +126,11 @@ impl<S: ClientStream> Connection<S> {
         &mut self,
         command: &RemotingCommand,
         table: &'t RouteInfo,
+        calls: &mut Batch,
     ) -> Result<Option<&'t Name>, Reply> {
-        let (address, at) = (self.peer.ip(), self.stream.last_moved);
+        let address = self.peer.ip();
         let checked = self.context.options.access.check(command, address, table);
-        self.caller.note(&self.context.callers, Call { address, at, command, checked: &checked, table });
+        self.caller.note(&self.context.callers, Call { address, command, checked: &checked, table }, calls);
         let Checked { user, objection } = checked;
         let user =
             user.inspect(|proof| self.context.service.audit.note_use(*proof, table)).map(|proof| proof.name);

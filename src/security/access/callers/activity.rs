@@ -50,10 +50,6 @@ impl Activity {
         self.topics.as_ref().map_or(0, |topics| topics.capacity() * TOPIC_BYTES)
     }
 
-    pub(super) fn add_topic(&mut self, topic: &str) {
-        self.add_hash(hash(topic));
-    }
-
     pub(super) fn forget_topics(&mut self) {
         self.topics = None;
     }
@@ -68,12 +64,14 @@ impl Activity {
             self.refusal.clone_from(&other.refusal);
         }
         match &other.topics {
-            Some(topics) => topics.iter().for_each(|topic| self.add_hash(*topic)),
+            Some(topics) => topics.iter().for_each(|topic| self.add_topic(*topic)),
             None => self.forget_topics(),
         }
     }
 
-    fn add_hash(&mut self, topic: u64) {
+    /// Takes the topic's [`hash`].
+    #[inline]
+    pub(super) fn add_topic(&mut self, topic: u64) {
         // `insert` makes room before it looks for the value.
         match self.topics.as_mut().filter(|topics| !topics.contains(&topic)) {
             Some(topics) if topics.len() < CALLER_TOPICS_MAX => drop(topics.insert(topic)),
@@ -83,6 +81,6 @@ impl Activity {
     }
 }
 
-fn hash(topic: &str) -> u64 {
-    XxHash3_64::oneshot(topic.as_bytes())
+pub(super) fn hash(name: &str) -> u64 {
+    XxHash3_64::oneshot(name.as_bytes())
 }

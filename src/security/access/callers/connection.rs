@@ -1,5 +1,6 @@
 //! A connection's side of the table of callers.
 
+use super::activity::hash;
 use super::{Callers, Claim, Identity, Refusal, Seat};
 use crate::remoting::protocol::asks_only_for_addresses;
 use crate::remoting::wire::RemotingCommand;
@@ -10,16 +11,16 @@ use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::Arc;
 use storage::command::Name;
-use storage::user::User;
+use storage::user::{Role, User};
 use storage::{LogId, RouteInfo};
 use tokio::time::Instant;
-use twox_hash::XxHash3_64;
+
+const BATCH_MAX: usize = 16;
 
 /// A request, and what the access check has made of it.
 #[derive(Clone, Copy)]
 pub(crate) struct Call<'a> {
     pub(crate) address: IpAddr,
-    pub(crate) at: Instant,
     pub(crate) command: &'a RemotingCommand,
     pub(crate) checked: &'a Checked<'a>,
     pub(crate) table: &'a RouteInfo,
@@ -42,40 +43,81 @@ struct Verified {
     claim: Claim,
 }
 
+/// The requests of one read that are not yet in the activity. In a loop of their own, the cache misses of their topics
+/// overlap.
+pub(crate) struct Batch {
+    at: Instant,
+    requests: usize,
+    topics: [Option<u64>; BATCH_MAX],
+}
+
+impl Batch {
+    pub(crate) fn new(at: Instant) -> Self {
+        Self { at, requests: 0, topics: [None; BATCH_MAX] }
+    }
+}
+
 impl CallerNotes {
-    pub(crate) fn note(&mut self, callers: &Arc<Callers>, call: Call<'_>) {
-        let Call { address, at, command, checked, .. } = call;
+    /// The caller must [flush](Self::flush) the batch in the end.
+    pub(crate) fn note(&mut self, callers: &Arc<Callers>, call: Call<'_>, batch: &mut Batch) {
+        let Call { address, command, checked, .. } = call;
         // A command asks this to find the HTTP port. Otherwise `clients --refused` would list itself.
         if asks_only_for_addresses(command) {
             return;
         }
         let (claim, language, version) =
             (claim_of(call, &mut self.verified), command.language, command.version);
-        self.seat.take_if(|(own, _)| (&own.claim, own.language, own.version) != (&*claim, language, version));
+        let is_other =
+            |own: &Identity| (&own.claim, own.language, own.version) != (&*claim, language, version);
+        if let Some((_, seat)) = self.seat.take_if(|(own, _)| is_other(own)) {
+            seat.add(batch);
+        }
         let (_, seat) = self.seat.get_or_insert_with(|| {
             let identity = Identity { claim: claim.into_owned(), language, version };
-            let seat = callers.join(address.to_canonical(), &identity, at);
+            let seat = callers.join(address.to_canonical(), &identity, batch.at);
             (identity, seat)
         });
-        let mut activity = seat.activity.lock();
-        activity.last = at;
-        activity.requests += 1;
-        activity.needed = activity.needed.max(role_for(command));
-        if let Some((verdict, denial)) = checked.objection.clone() {
-            activity.refusal = Some(Refusal { at, verdict, denial });
+        let needed = role_for(command);
+        if needed > Role::Client || checked.objection.is_some() {
+            let mut activity = seat.activity.lock();
+            activity.needed = activity.needed.max(needed);
+            if let Some((verdict, denial)) = checked.objection.clone() {
+                activity.refusal = Some(Refusal { at: batch.at, verdict, denial });
+            }
         }
-        if command.code == GET_ROUTEINFO_BY_TOPIC
-            && let Some(topic) = command.field("topic")
-        {
-            let before = activity.bytes();
-            activity.add_topic(topic);
-            let after = activity.bytes();
-            if after != before {
-                callers.resize(before, after);
-                if !callers.make_room() {
-                    activity.forget_topics();
-                    callers.resize(after, 0);
-                }
+        let is_lookup = command.code == GET_ROUTEINFO_BY_TOPIC;
+        batch.topics[batch.requests] = command.field("topic").filter(|_| is_lookup).map(hash);
+        batch.requests += 1;
+        if batch.requests == BATCH_MAX {
+            seat.add(batch);
+        }
+    }
+
+    pub(crate) fn flush(&self, batch: &mut Batch) {
+        if let Some((_, seat)) = &self.seat {
+            seat.add(batch);
+        }
+    }
+}
+
+impl Seat {
+    /// Empties the batch into the activity.
+    fn add(&self, batch: &mut Batch) {
+        let requests = std::mem::take(&mut batch.requests);
+        if requests == 0 {
+            return;
+        }
+        let mut activity = self.activity.lock();
+        activity.last = batch.at;
+        activity.requests += requests as u64;
+        let before = activity.bytes();
+        batch.topics[..requests].iter().flatten().for_each(|topic| activity.add_topic(*topic));
+        let after = activity.bytes();
+        if after != before {
+            self.callers.resize(before, after);
+            if !self.callers.make_room() {
+                activity.forget_topics();
+                self.callers.resize(after, 0);
             }
         }
     }
@@ -92,7 +134,7 @@ fn claim_of<'a>(call: Call<'_>, verified: &'a mut Option<Box<Verified>>) -> Cow<
     if checked.user.is_some() || has_failed {
         return Cow::Owned(claim(checked.user));
     }
-    let (hash, revision) = (XxHash3_64::oneshot(key.as_bytes()), table.revision());
+    let (hash, revision) = (hash(key), table.revision());
     let users =
         || Vec::from_iter(Proof::candidates(table, key).map(|(name, user)| (name.clone(), user.clone())));
     verified.take_if(|known| known.key != hash || (known.revision != revision && known.users != users()));

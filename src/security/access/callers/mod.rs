@@ -9,7 +9,7 @@ mod connection;
 mod tests;
 
 pub(crate) use activity::{Activity, Refusal};
-pub(crate) use connection::{Call, CallerNotes};
+pub(crate) use connection::{Batch, Call, CallerNotes};
 
 use crate::limits::{CALLERS_BYTES_MAX, CALLERS_KEPT_FOR, CALLERS_PER_ADDRESS_MAX};
 use crate::remoting::wire::Language;

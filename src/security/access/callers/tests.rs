@@ -33,15 +33,27 @@ impl Node {
     }
 
     fn send(&self, connection: &mut CallerNotes, host: u8, command: &RemotingCommand) {
-        let (address, table) = (IpAddr::from([10, 0, 0, host]), &self.table);
-        let checked = &AccessRules::default().check(command, address, table);
-        connection.note(&self.callers, Call { address, at: Instant::now(), command, checked, table });
+        self.send_at_once(connection, host, std::slice::from_ref(command));
+    }
+
+    fn send_at_once(&self, connection: &mut CallerNotes, host: u8, commands: &[RemotingCommand]) {
+        let (address, table, batch) =
+            (IpAddr::from([10, 0, 0, host]), &self.table, &mut Batch::new(Instant::now()));
+        for command in commands {
+            let checked = &AccessRules::default().check(command, address, table);
+            connection.note(&self.callers, Call { address, command, checked, table }, batch);
+        }
+        connection.flush(batch);
     }
 
     /// Returns a connection that has looked up these topics.
     fn connect(&self, host: u8, topics: std::ops::Range<usize>) -> CallerNotes {
         let mut connection = CallerNotes::default();
-        topics.for_each(|topic| self.send(&mut connection, host, &lookup(&topic.to_string())));
+        self.send_at_once(
+            &mut connection,
+            host,
+            &Vec::from_iter(topics.map(|topic| lookup(&topic.to_string()))),
+        );
         connection
     }
 
@@ -111,9 +123,7 @@ fn unchecked_signature_is_verified_once_per_name_and_change_of_its_user() {
 fn checked_signature_counts_for_each_request() {
     let (mut node, mut connection) = (Node::new(CALLERS_BYTES_MAX), CallerNotes::default());
     node.put_user("shop", Role::Client, "first");
-    for secret in ["first", "wrong", "first"] {
-        node.send(&mut connection, 1, &signed("shop", secret));
-    }
+    node.send_at_once(&mut connection, 1, &["first", "wrong", "first"].map(|secret| signed("shop", secret)));
     let summary = |row: Caller| (row.connections, row.activity.requests, row.activity.refusal.is_some());
     assert_eq!(Vec::from_iter(node.rows().into_iter().map(summary)), [(1, 2, false), (0, 1, true)]);
 }

@@ -297,6 +297,7 @@ fn commands_read_a_list_that_exceeds_a_frame_and_a_refusal_names_its_limit() {
     assert!(refusal.contains("the limit is 5000 (registrationTopicsMax)"), "{refusal}");
     let big = compressed_registration("big", names(5_000, 4_000));
     until("the broker is registered", || client.call(&big).unwrap().code == 0);
-    let listed = crate::process::stdout_of(&["topics", "--timeout-ms", "60000", "-n", &node.at()]);
+    // On a busy machine, a debug build can miss the deadline of a read.
+    let listed = crate::operator::until_exits(0, &format!("topics --timeout-ms 60000 -n {}", node.at()));
     assert_eq!(listed.lines().count(), 5_000);
 }

@@ -170,7 +170,8 @@ async fn node_refuses_to_start_without_its_received_snapshot() {
 
     let away = TempDir::new().unwrap();
     let moved = away.path().join("snapshot");
-    let [_, received]: [PathBuf; 2] = kept(&stopped).try_into().unwrap();
+    // A superseded snapshot stays for as long as it has a reader, so there can be more than two.
+    let received = kept(&stopped).pop().unwrap();
     std::fs::rename(&received, &moved).unwrap();
     let why = stopped.refusal().await;
     assert!(

@@ -98,6 +98,7 @@ interop: ## real brokers, Java and Go clients and mqadmin around three nodes
 	scripts/interop.sh --release $(JAVA_RELEASE) --address-server
 	scripts/interop.sh --release $(JAVA_RELEASE) --cluster-test
 	scripts/interop.sh --release $(JAVA_RELEASE) --secure
+	scripts/interop.sh --release $(JAVA_RELEASE) --securing
 	scripts/interop.sh --release $(JAVA_RELEASE) --frozen 1 --pauses 15
 
 .PHONY: install-test

@@ -3,7 +3,7 @@
 # slave acts for a master that is killed; the leader is killed while messages flow, and hangs; two of three nodes die;
 # all nodes are restarted; a broker of 4.9.7 comes and goes.
 #   scripts/interop.sh [--release 5.5.0|5.5.1|5.3.3] [--header json|rocketmq] [--nameserver ours|java] [--keep]
-#                      [--acting-master | --address-server | --cluster-test | --secure | --operations | --page | --frozen ROUNDS [--pauses 15,60]]
+#                      [--acting-master | --address-server | --cluster-test | --secure | --securing | --operations | --page | --frozen ROUNDS [--pauses 15,60]]
 # --release     which RocketMQ is started
 # --header      the header serialization that brokers and Java clients use
 # --nameserver  java: three of Java's own nameservers, to see that the checks are right
@@ -11,6 +11,7 @@
 # --address-server  instead: a broker and clients that know only /rocketmq/nsaddr, while a node is replaced
 # --cluster-test  instead: clients that know only these nodes use a broker that knows only a Java nameserver
 # --secure      instead: Java with TLS and Go without, all signing, while the certificate is replaced; forged requests
+# --securing    instead: a running cluster gets users, enforces them and rotates their secrets, while messages flow
 # --operations  instead: a drain under a running producer, and address views for a client behind forwarded ports; needs root
 # --page        instead: the web page while a broker pauses and dies; needs what scripts/page-test.sh needs
 # --frozen      instead: masters pause under clients of these nameservers and of Java's; prints what that costs each side
@@ -39,6 +40,7 @@ while [ $# -gt 0 ]; do
     --address-server) parts="address server" ;;
     --cluster-test) parts="cluster test" ;;
     --secure) parts=secure ;;
+    --securing) parts=securing ;;
     --operations) parts=operations ;;
     --page) parts=page ;;
     --frozen) parts=frozen rounds=${2:?}; shift ;;
@@ -61,6 +63,7 @@ done
 . "$repository/tests/interop/scenarios/address-server.sh"
 . "$repository/tests/interop/scenarios/cluster-test.sh"
 . "$repository/tests/interop/scenarios/secure.sh"
+. "$repository/tests/interop/scenarios/securing.sh"
 . "$repository/tests/interop/scenarios/operations.sh"
 . "$repository/tests/interop/scenarios/drain.sh"
 . "$repository/tests/interop/scenarios/views.sh"
@@ -75,6 +78,11 @@ fi
 build
 if [ "$parts" = secure ]; then
   check_secure
+  summary
+  exit
+fi
+if [ "$parts" = securing ]; then
+  check_securing
   summary
   exit
 fi

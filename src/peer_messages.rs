@@ -6,7 +6,7 @@
 
 /// Liveness reports, which must arrive in order.
 pub(crate) const LIVENESS_CHANNEL: u8 = 0;
-/// Quick queries: status, idle times and surveys of controlled groups.
+/// Quick queries: status, idle times, refused brokers and surveys of controlled groups.
 pub(crate) const QUERY_CHANNEL: u8 = 1;
 /// Queries about a body digest. The leader holds many at once. These queries have no tag, since nothing else
 /// uses this channel.
@@ -21,6 +21,8 @@ pub(crate) enum MessageKind {
     Status {
         with_hash: bool,
     },
+    /// Which brokers a node refuses.
+    RefusedBrokers,
     /// A JSON query about routes or the audit log.
     Lookup,
 }
@@ -31,6 +33,7 @@ impl MessageKind {
         match message {
             STATUS => Self::Status { with_hash: false },
             STATUS_WITH_HASH => Self::Status { with_hash: true },
+            REFUSED_BROKERS => Self::RefusedBrokers,
             [b'{', ..] => Self::Lookup,
             _ => Self::Liveness,
         }
@@ -39,6 +42,8 @@ impl MessageKind {
 
 const STATUS: &[u8] = b"status";
 const STATUS_WITH_HASH: &[u8] = b"status with hash";
+/// It looks like a lookup, so that a node which does not know it answers with nothing, and logs no warning.
+pub(crate) const REFUSED_BROKERS: &[u8] = b"{refused brokers}";
 
 /// Returns the channel and the bytes of a status query.
 pub(crate) fn status_query(with_hash: bool) -> (u8, &'static [u8]) {

@@ -297,6 +297,17 @@ tests:
         eval_time: 20m
         exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
 
+  - name: NamesrvBrokerRefused
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_broker_names_marked{job="namesrv-a",instance="1",mark="refused"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_broker_names_marked{job="namesrv-b",instance="1",mark="refused"}', values: 1 0x29}
+    alert_rule_test: [{alertname: NamesrvBrokerRefused, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvBrokerRefused",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
   - name: NamesrvBrokerLost
     interval: 1m
     input_series:

@@ -172,14 +172,23 @@ groups:
           summary: "A broker name of {{ $labels.job }} has only slaves, so it takes no messages."
           description: "raft-namesrv brokers shows which one lacks id 0; start its master. In controller mode, read raft-namesrv controller status first."
 
+      - alert: NamesrvBrokerRefused
+        expr: |
+          max by (job) (rocketmq_namesrv_broker_names_marked{mark="refused"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A running broker of {{ $labels.job }} lacks the permission to register, so it leaves the routes."
+          description: "raft-namesrv status shows its name and the reason; correct its credentials, or the users and access settings."
+
       - alert: NamesrvBrokerLost
         expr: |
           max by (job) (rocketmq_namesrv_broker_names_marked{mark="lost"}) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "A broker name of {{ $labels.job }} died, and its queues have left the routes."
-          description: "raft-namesrv status shows its name and last address; start it."
+          summary: "A broker name of {{ $labels.job }} is lost, and its queues have left the routes."
+          description: "raft-namesrv status shows its name and last address; start it, unless it is marked as refused."
 
       - alert: NamesrvReplicaLost
         expr: |
@@ -188,7 +197,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A master of {{ $labels.job }} has lost a slave, and may refuse sends."
-          description: "raft-namesrv status shows its name and last address; start it."
+          description: "raft-namesrv status shows its name and last address; start it, unless it is marked as refused."
 
       - alert: NamesrvAddressClash
         expr: |

@@ -48,10 +48,10 @@ mod tests {
     fn access_of_every_route_is_as_recorded() {
         const OPEN: &str =
             "/ /livez /readyz /metrics /rocketmq/ /rocketmq/{*subgroup} /api/v1 /api/v1/openapi.json";
-        const PARTIAL: &str = "status cluster controller";
+        const PARTIAL: &str = "status cluster controller identity";
         const READER: &str = "settings config route cluster/route topics cluster/topics topics/lost brokers fleet views kv \
                               kv/entries changes history watch";
-        const TOKEN: &str = "log users requests clients";
+        const TOKEN: &str = "log users requests clients tokens";
         for route in ALL {
             let name = route.path.strip_prefix("/api/v1/").unwrap_or_default();
             let is_in = |list: &str, word| list.split_whitespace().any(|listed| listed == word);

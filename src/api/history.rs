@@ -1,6 +1,7 @@
 //! What has changed, when, and at whose request.
 
 use crate::namesrv::health::{LostTopics, Mark, OrderEntry, Unlisted};
+use crate::security::access::broker_proofs::RefusedBroker;
 use serde::de::value::StrDeserializer;
 use serde::{Deserialize, Deserializer, Serialize};
 use storage::command::Name;
@@ -121,6 +122,9 @@ pub(crate) struct MarkedHistory {
 pub(crate) struct MarkedName {
     pub(crate) broker: Name,
     pub(crate) marks: Vec<Mark>,
+    /// With the mark `refused`, those processes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) refused: Vec<RefusedBroker>,
 }
 
 /// Selects a page of the history.

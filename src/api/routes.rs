@@ -40,6 +40,8 @@ routes! {
     STATUS: GET "/api/v1/status", Partial, HashQuery => StatusView;
     CLUSTER: GET "/api/v1/cluster", Partial, ClusterQuery => ClusterView;
     CONTROLLER: GET "/api/v1/controller", Partial, StatusQuery => ControllerView;
+    // The page must not provoke refusals to learn what it may ask for.
+    IDENTITY: GET "/api/v1/identity", Partial, () => IdentityView;
 
     SETTINGS: GET "/api/v1/settings", Reader, () => SettingsView;
     CONFIG: GET "/api/v1/config", Reader, () => ConfigView;
@@ -63,9 +65,11 @@ routes! {
     USERS: GET "/api/v1/users", Token, Freshness => Vec<UserView>;
     REQUESTS: GET "/api/v1/requests", Token, AuditQuery => Vec<MemberAnswer<Vec<RequestRecord>>>;
     CLIENTS: GET "/api/v1/clients", Token, ClientsQuery => ClientsPage;
+    TOKENS: GET "/api/v1/tokens", Token, () => Vec<MemberAnswer<NodeTokens>>;
 
     SET_ACCESS: POST "/api/v1/settings", CurrentToken, AccessSetting => AccessSetting;
     CHANGE_USER: POST "/api/v1/users", CurrentToken, UserChangeRequest => Vec<UserView>;
+    LOCKOUTS: POST "/api/v1/lockouts", CurrentToken, LockoutsQuery => Lockouts;
     CHANGE_MEMBERS: POST "/api/v1/members", CurrentToken, MemberChangeRequest => Vec<MemberView>;
     TRANSFER: POST "/api/v1/transfer", CurrentToken, TransferRequest => TransferResponse;
     DRAIN: POST "/api/v1/drain", Token, DrainRequest => StatusView;

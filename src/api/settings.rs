@@ -41,7 +41,7 @@ pub(crate) struct ConfigView {
 }
 
 /// A setting that controls access.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct AccessSetting {
     #[cfg_attr(test, schemars(extend("enum" = storage::access::ACCESS_SETTINGS)))]

@@ -202,3 +202,8 @@ pub(crate) struct KvEntry {
     /// The size of the rest.
     pub(crate) bytes_left_out: usize,
 }
+
+impl Freshness {
+    /// Tables with every acknowledged write, whether or not the node is ready.
+    pub(crate) const CURRENT: Self = Self { stale: true, linearizable: true };
+}

@@ -25,7 +25,7 @@ pub(crate) struct UserView {
 }
 
 /// One change to the users.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 #[serde(tag = "change", rename_all = "camelCase", rename_all_fields = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "UserChange"))]
 pub(crate) enum UserChangeRequest {
@@ -38,6 +38,25 @@ pub(crate) enum UserChangeRequest {
         /// One secret of 7 to 128 bytes, or two on separate lines. A line such as `secretKey: …` is refused.
         secrets: String,
     },
+    /// Gives a user that has one secret a second. Needs cluster version 11.
+    Rotate {
+        /// The user's name.
+        access_key: String,
+        /// The new secret, of 7 to 128 bytes.
+        secret: String,
+    },
+    /// Revokes the first of a user's two secrets. Needs cluster version 11.
+    FinishRotation {
+        /// The user's name.
+        access_key: String,
+    },
+    /// Changes a user's role, and keeps its secrets. Needs cluster version 11.
+    SetRole {
+        /// The user's name.
+        access_key: String,
+        /// The user's permissions.
+        role: Role,
+    },
     /// Deletes a user.
     Delete {
         /// The user's name.
@@ -46,4 +65,35 @@ pub(crate) enum UserChangeRequest {
         #[serde(default)]
         force: bool,
     },
+}
+
+impl UserChangeRequest {
+    /// The refusal of a change to a part of a user.
+    pub(crate) const NEEDS_UPGRADE: &str = "this needs cluster version 11, so nothing was changed. Give all of the user's secrets to \
+        `users put --secret-from FILE`, or finish the upgrade (`raft-namesrv docs upgrade`)";
+}
+
+/// Who may operate one node's HTTP port without being a user.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct NodeTokens {
+    /// The token file, on that node.
+    pub file: String,
+    /// The name of each token in it.
+    pub names: Vec<String>,
+    /// Why the file cannot be read. Its tokens do not work until that is repaired.
+    pub problem: Option<String>,
+    /// Whether `httpTrustLoopback` admits the programs on that node's host.
+    pub trusts_loopback: bool,
+}
+
+/// Whom a node takes the sender of a request for.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Identity"))]
+pub(crate) struct IdentityView {
+    /// The user; null for a node's own token.
+    pub user: Option<String>,
+    /// Null without a valid credential.
+    pub role: Option<Role>,
 }

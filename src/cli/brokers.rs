@@ -143,8 +143,7 @@ async fn list(selected: Option<&str>, target: &Target) -> Result<(), Failure> {
     };
     let unmarked = if marked.is_some() { "ok" } else { "-" };
     let groups = marked.iter().flatten().filter(|group| is_selected(group.cluster.as_deref()));
-    let reasons: BTreeMap<_, _> =
-        groups.clone().filter_map(|group| Some((&*group.broker, group.drain_reason.as_deref()?))).collect();
+    let by_name: BTreeMap<_, _> = groups.clone().map(|group| (&*group.broker, group)).collect();
     let worst: BTreeMap<&str, &Mark> =
         groups.clone().filter_map(|group| Some((&*group.broker, group.marks.iter().min()?))).collect();
     let conflicts: BTreeSet<_> = groups.clone().filter_map(|group| group.conflict.as_ref()).collect();
@@ -153,7 +152,7 @@ async fn list(selected: Option<&str>, target: &Target) -> Result<(), Failure> {
     }
     let mut rows: Vec<_> = brokers
         .iter()
-        .map(|broker| process_row(broker, unmarked, reasons.get(&*broker.process.broker).copied()))
+        .map(|broker| process_row(broker, unmarked, by_name.get(&*broker.process.broker).copied()))
         .chain(groups.flat_map(absent_rows))
         .collect();
     let urgency = |name: &str| (!worst.contains_key(name), worst.get(name));
@@ -167,7 +166,7 @@ async fn list(selected: Option<&str>, target: &Target) -> Result<(), Failure> {
 fn process_row(
     MarkedBroker { process, marks }: &MarkedBroker,
     unmarked: &str,
-    drain_reason: Option<&str>,
+    group: Option<&GroupHealth>,
 ) -> [String; 8] {
     [
         process.cluster.clone(),
@@ -177,17 +176,28 @@ fn process_row(
         process.idle_ms.map_or_else(|| "-".to_owned(), seconds),
         format!("{} s", process.timeout_ms / 1000),
         process.topics.to_string(),
-        if marks.is_empty() { unmarked.to_owned() } else { Mark::list_with_reason(marks, drain_reason) },
+        if marks.is_empty() { unmarked.to_owned() } else { state(marks, group, &process.address) },
     ]
+}
+
+/// Formats the marks of the process at `address`, with the reasons that its group knows.
+fn state(marks: &[Mark], group: Option<&GroupHealth>, address: &str) -> String {
+    let refused = group
+        .and_then(|group| group.refused.iter().find(|one| one.address == address).or(group.refused.first()));
+    Mark::list_with_reasons(marks, group.and_then(|group| group.drain_reason.as_deref()), refused)
 }
 
 /// Returns a row for each lost process, or one for a broker name that has no process at all.
 fn absent_rows(group: &GroupHealth) -> Vec<[String; 8]> {
     let (cluster, topics) = (group.cluster.as_deref().unwrap_or("-"), group.topics.to_string());
-    let marks = if group.members.is_empty() { &group.marks[..] } else { &[Mark::Lost] };
-    let state = Mark::list_with_reason(marks, group.drain_reason.as_deref());
     let row = |id: &str, address: &str| {
-        [cluster, &group.broker, id, address, "-", "-", &topics, &state].map(str::to_owned)
+        let marks = match (group.members.is_empty(), group.refused.iter().any(|one| one.address == address)) {
+            (true, _) => &group.marks[..],
+            (false, true) => &[Mark::Refused, Mark::Lost],
+            (false, false) => &[Mark::Lost],
+        };
+        [cluster, &group.broker, id, address, "-", "-", &topics, &state(marks, Some(group), address)]
+            .map(str::to_owned)
     };
     if group.members.is_empty() && group.lost.is_empty() {
         return vec![row("-", "-")];

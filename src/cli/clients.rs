@@ -3,6 +3,7 @@
 use super::why::time;
 use super::{Failure, arguments, http, output, output::Format, target::Target};
 use crate::api::{ClientCredential, ClientView, ClientsPage, ClientsQuery, MemberAnswer, routes};
+use std::net::IpAddr;
 use std::time::Duration;
 
 /// Flags of `clients`.
@@ -44,15 +45,18 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     if args.target.format() == Format::Json {
         return Ok(output::json(&all)?);
     }
-    let header =
-        ["ADDRESS", "USER", "CLIENT", "NEEDS", "TOPICS", "OPEN", "REQUESTS", "LAST REQUEST", "LAST REFUSAL"];
-    output::table(header, all.items.into_iter().map(row).collect())?;
+    print(all.items)?;
     let known = all.nodes.iter().filter_map(|node| Some((node.id, time(node.answer?.since_unix_ms))));
     let known: Vec<_> = known.map(|(id, since)| format!("node {id} since {since}")).collect();
     Ok(output::line(&format!("recorded by {}", known.join(", ")))?)
 }
 
-/// Joins all pages. A member counts as missing if it is on any of them.
+pub(super) fn print(clients: Vec<ClientView>) -> Result<(), Failure> {
+    let header =
+        ["ADDRESS", "USER", "CLIENT", "NEEDS", "TOPICS", "OPEN", "REQUESTS", "LAST REQUEST", "LAST REFUSAL"];
+    Ok(output::table(header, clients.into_iter().map(row).collect())?)
+}
+
 async fn fetch(args: &Args, http: &str) -> Result<ClientsPage, Failure> {
     let page_after = async |after| {
         let query = ClientsQuery {
@@ -64,7 +68,14 @@ async fn fetch(args: &Args, http: &str) -> Result<ClientsPage, Failure> {
         };
         http::api_at(http, &routes::CLIENTS.request(&query), args.target.timeout()).await
     };
-    let mut all = page_after(None).await?;
+    join_pages(page_after(None).await?, page_after).await
+}
+
+/// Appends the later pages to the first. A member counts as missing if it is on any of them.
+pub(super) async fn join_pages(
+    mut all: ClientsPage,
+    page_after: impl AsyncFn(Option<IpAddr>) -> Result<ClientsPage, Failure>,
+) -> Result<ClientsPage, Failure> {
     while all.next.is_some() {
         let mut page = page_after(all.next).await?;
         all.items.append(&mut page.items);

@@ -20,6 +20,7 @@ pub(crate) mod failure;
 pub(crate) mod http;
 pub(crate) mod identity;
 pub(crate) mod kv;
+pub(crate) mod lockouts;
 pub(crate) mod members;
 pub(crate) mod one_cluster;
 pub(crate) mod operate;

@@ -2,8 +2,9 @@
 //! others with code 318.
 
 use super::client::Client;
+use super::lockouts::Guard;
 use super::{Failure, export, http, one_cluster, output, output::Format, target::Target};
-use crate::api::{AccessSetting, routes};
+use crate::api::{AccessChange, AccessSetting, routes};
 use crate::config::upstream::ENVIRONMENT_KEY;
 use crate::config::{parse_access, parse_replicated, read_replicated};
 use crate::remoting::protocol::ReadMode;
@@ -44,6 +45,8 @@ enum Action {
         /// New value
         value: String,
         #[command(flatten)]
+        guard: Guard,
+        #[command(flatten)]
         target: Target,
     },
     /// Export the replicated settings as a properties file
@@ -76,7 +79,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     match &args.action {
         None => get(None, &args.target).await,
         Some(Action::Get { key, target }) => get(key.as_deref(), target).await,
-        Some(Action::Set { key, value, target }) => set(key, value, target).await,
+        Some(Action::Set { key, value, guard, target }) => set(key, value, *guard, target).await,
         Some(Action::Export { file, stale, target }) => export(file, *stale, target).await,
         Some(Action::Import { file, target }) => import(file, target).await,
     }
@@ -123,15 +126,20 @@ fn print(nodes: &[(&str, Pairs)]) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn set(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
+async fn set(key: &str, value: &str, guard: Guard, target: &Target) -> Result<(), Failure> {
     if key.contains(['\n', '=', ':', ' ']) || value.contains('\n') {
         return Err(Failure::arguments(format!(
             "'{key}={value}' is not a single property; expected key=value on one line"
         )));
     }
+    let is_about_access = ACCESS_SETTINGS.contains(&key);
+    if guard.dry_run && !is_about_access {
+        let keys = ACCESS_SETTINGS.join(", ");
+        return Err(Failure::arguments(format!("--dry-run works only for {keys}; nothing was changed")));
+    }
     let target = &one_cluster::check(target).await?;
-    if ACCESS_SETTINGS.contains(&key) {
-        return set_access(key, value, target).await;
+    if is_about_access {
+        return set_access(key, value, guard, target).await;
     }
     if Settings::kind(key) == SettingKind::Unknown {
         return set_unknown(key, value, target).await;
@@ -151,13 +159,13 @@ async fn set(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
     print_set(key, &value, target)
 }
 
-async fn set_access(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
+async fn set_access(key: &str, value: &str, guard: Guard, target: &Target) -> Result<(), Failure> {
     let (value, warning) =
         parse_access(key, value).map_err(|why| Failure::refused(format!("{why}; nothing was changed")))?;
     if let Some(warning) = &warning {
         output::warning(warning);
     }
-    let request = routes::SET_ACCESS.request(&AccessSetting { name: key.to_owned(), value });
+    let setting = AccessSetting { name: key.to_owned(), value };
     let send = async |member: &http::Located| {
         if !ClusterVersion(member.status.cluster_version).has(Feature::OnePolicy) {
             return Err(Failure::refused(format!(
@@ -165,10 +173,12 @@ async fn set_access(key: &str, value: &str, target: &Target) -> Result<(), Failu
                  restart one at a time, or finish the upgrade (`raft-namesrv docs upgrade`)"
             )));
         }
-        http::api_at(&member.http, &request, target.timeout()).await
+        if !guard.permits(AccessChange::Setting(setting.clone()), &member.http, target).await? {
+            return Ok(None);
+        }
+        http::api_at(&member.http, &routes::SET_ACCESS.request(&setting), target.timeout()).await.map(Some)
     };
-    let set = http::at_a_member(target, send).await?;
-    print_set(key, &set.value, target)
+    http::at_a_member(target, send).await?.map_or(Ok(()), |set| print_set(key, &set.value, target))
 }
 
 /// Sets a key that only a Java nameserver, or a newer release, can apply.

@@ -158,7 +158,8 @@ fn print_health(
         output::line(&format!("{} has no writable queue", history.about))?;
     }
     for name in marked.iter().take(MARKED_MAX) {
-        output::line(&format!("{}: {}", distinct(&name.broker), Mark::list(&name.marks)))?;
+        let marks = Mark::list_with_reasons(&name.marks, None, name.refused.first());
+        output::line(&format!("{}: {marks}", distinct(&name.broker)))?;
     }
     if marked.len() > MARKED_MAX {
         output::line(&format!("{} more broker names are marked; see --json", marked.len() - MARKED_MAX))?;

@@ -21,7 +21,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::command::Name;
-use storage::directory::TOKENS_FILE;
 use storage::user::Role;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -54,21 +53,13 @@ enum Refusal {
 
 /// Authorizes the requests to one node.
 pub(super) struct Authorizer {
-    token_file: String,
-    trust_loopback: bool,
     host_names: HostNames,
     running: RunningNode,
 }
 
 impl Authorizer {
     pub(super) fn new(config: &NodeConfig, running: RunningNode) -> Arc<Self> {
-        let token_file = match config.credentials.http_token_file.as_str() {
-            "" => config.data.join(TOKENS_FILE).display().to_string(),
-            path => path.to_owned(),
-        };
-        let (trust_loopback, host_names) =
-            (config.credentials.http_trust_loopback, HostNames::new(&running, config));
-        Arc::new(Self { token_file, trust_loopback, host_names, running })
+        Arc::new(Self { host_names: HostNames::new(&running, config), running })
     }
 
     /// Returns the sender's name and credential. Reads the token file on every call, so that a revocation takes effect
@@ -79,7 +70,7 @@ impl Authorizer {
         headers: &HeaderMap,
     ) -> Result<(String, Credential), String> {
         if !headers.contains_key(header::AUTHORIZATION) {
-            let is_trusted = self.trust_loopback && is_local(peer, headers);
+            let is_trusted = self.running.trusts_loopback && is_local(peer, headers);
             return is_trusted
                 .then(|| ("loopback".to_owned(), Credential::OfNode))
                 .ok_or_else(|| "no token".to_owned());
@@ -89,7 +80,7 @@ impl Authorizer {
             self.running.service.audit.note_use(user, &table);
             return Ok((user.name.to_string(), user.into()));
         }
-        let path = self.token_file.clone();
+        let path = Arc::clone(&self.running.token_file);
         let tokens = on_thread(move || Tokens::read(&path)).await.map_err(|e| e.to_string())?;
         match tokens.as_ref().ok().and_then(|tokens| tokens.name_of(token)) {
             Some(name) => Ok((name.to_owned(), Credential::OfNode)),
@@ -165,7 +156,7 @@ impl Authorizer {
         if let Some(user) = signer {
             self.running.service.audit.note_use(user, &table);
         }
-        if self.trust_loopback && is_local(peer, headers) {
+        if self.running.trusts_loopback && is_local(peer, headers) {
             return Ok(Credential::OfNode);
         }
         if let Some(user) = signer {

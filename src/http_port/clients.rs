@@ -6,11 +6,12 @@ use crate::api::{
 };
 use crate::node::RunningNode;
 use crate::remoting::wire::release_name;
-use crate::security::access::callers::{Caller, Claim, Identity, Refusal};
+use crate::security::access::Claim;
+use crate::security::access::callers::{Caller, Identity, Refusal};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::net::IpAddr;
-use storage::RouteInfo;
+use storage::{Change, RouteInfo};
 use tokio::time::Instant;
 
 /// A member's part ends with the address that brings it to this many rows.
@@ -27,14 +28,39 @@ pub(super) struct Part {
 }
 
 pub(super) fn part(running: &RunningNode, table: &RouteInfo, query: &ClientsQuery) -> Part {
+    part_of(running, table, query.after, |_, caller| selects(query, caller))
+}
+
+/// Returns the connected callers that `change` would lock out.
+pub(super) fn locked_out(
+    running: &RunningNode,
+    table: &RouteInfo,
+    change: &Change,
+    after: Option<IpAddr>,
+) -> Part {
+    let (changed, _) = table.with(change.clone());
+    part_of(running, table, after, |address, Caller { identity, connections, activity }| {
+        let claim = identity.as_ref().map_or(&Claim::Unsigned, |identity| &identity.claim);
+        let is_lost =
+            |demand| running.server.access().newly_refused(demand, claim, [table, &changed]).is_some();
+        *connections > 0 && activity.demands(address).into_iter().any(is_lost)
+    })
+}
+
+fn part_of(
+    running: &RunningNode,
+    table: &RouteInfo,
+    after: Option<IpAddr>,
+    selects: impl Fn(IpAddr, &Caller) -> bool,
+) -> Part {
     let (now, now_unix_ms) = (Instant::now(), running.node.runtime().unix_ms());
     let unix_ms = |at: Instant| {
         now_unix_ms.saturating_sub(u64::try_from(now.duration_since(at).as_millis()).unwrap_or(u64::MAX))
     };
     let callers = running.server.callers();
     let (mut items, mut next) = (Vec::new(), None);
-    for (address, rows) in callers.after(query.after) {
-        let selected = rows.into_iter().filter(|caller| selects(query, caller));
+    for (address, rows) in callers.after(after) {
+        let selected = rows.into_iter().filter(|caller| selects(address, caller));
         items.extend(selected.map(|caller| view(address, caller, table, unix_ms)));
         if items.len() >= PART_ROWS {
             next = Some(address);

@@ -2,7 +2,7 @@
 
 use super::authorize::Operator;
 use super::error::ApiError;
-use super::{names, replies};
+use super::{fleet, names, replies};
 use crate::api::{
     ControllerView, ElectRequest, GroupResult, ImportRequest, MaintenanceAction, MaintenanceRequest,
 };
@@ -32,6 +32,13 @@ pub(super) async fn show(
     }
     let mut groups =
         running.service.controller.status(&query, Instant::now() + TIMEOUT).await.map_err(failed)?;
+    if groups.iter().flat_map(|group| &group.replicas).any(|replica| !replica.alive) {
+        let seen = fleet::observe_refusals(&running).await;
+        for group in &mut groups {
+            let refused = seen.refused_of(&group.broker);
+            group.mark_refused(|address| refused.iter().any(|one| one.address == address));
+        }
+    }
     names::withhold_in_groups(&running, &credential, &mut groups);
     Ok(replies::json(|| ControllerView { enabled: true, groups }).await)
 }

@@ -16,6 +16,8 @@ use tokio::time::Instant;
 
 /// Timeout for asking the leader about the brokers. It leaves time to respond within a command's timeout.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout for asking the other members whom they refuse. Only a broker that does not call this node needs their answer.
+const REFUSALS_TIMEOUT: Duration = Duration::from_millis(250);
 
 pub(super) async fn show(
     State(running): State<RunningNode>,
@@ -115,9 +117,22 @@ pub(super) async fn views(
 }
 
 pub(crate) async fn observe(running: &RunningNode) -> Observations {
-    running
-        .service
-        .with_own_findings(Observations::collect(&running.liveness, Instant::now() + LEADER_TIMEOUT).await)
+    let now = Instant::now();
+    let (seen, refused) = tokio::join!(
+        Observations::collect(&running.liveness, now + LEADER_TIMEOUT),
+        running.refused_elsewhere(now + REFUSALS_TIMEOUT)
+    );
+    let mut seen = running.service.with_own_findings(seen);
+    seen.add_refused(refused);
+    seen
+}
+
+/// Returns observations with only the brokers that any member refuses.
+pub(super) async fn observe_refusals(running: &RunningNode) -> Observations {
+    let mut seen = Observations::default();
+    seen.add_refused(running.service.broker_proofs.refused(&running.node.table()));
+    seen.add_refused(running.refused_elsewhere(Instant::now() + REFUSALS_TIMEOUT).await);
+    seen
 }
 
 pub(crate) fn groups(running: &RunningNode, table: &RouteInfo, seen: &Observations) -> Vec<GroupHealth> {

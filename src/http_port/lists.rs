@@ -16,9 +16,10 @@ use crate::security::access::AuditQuery;
 use crate::util::order::{directed, first, natural};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use storage::RouteInfo;
+use std::net::IpAddr;
 use storage::command::Name;
 use storage::route_info::Section;
+use storage::{Change, RouteInfo};
 
 const PAGE_ITEMS: usize = 50;
 /// KV values are truncated to this size in lists.
@@ -36,6 +37,12 @@ pub(super) enum Lookup {
     TroubledGroups(String),
     /// When each secret was last used.
     SecretUses {},
+    /// The names of the node's own tokens.
+    Tokens {},
+    /// What each connected broker has last signed with.
+    BrokerClaims {},
+    /// The connected callers that this change would lock out, after an address.
+    LockedOutClients(Box<Change>, Option<IpAddr>),
 }
 
 impl Lookup {
@@ -45,6 +52,11 @@ impl Lookup {
             Self::Requests(query) => json!(running.service.audit.records(query)),
             Self::Clients(query) => json!(super::clients::part(running, table, query)),
             Self::SecretUses {} => json!(running.service.audit.secret_uses.of_users(table)),
+            Self::Tokens {} => json!(super::tokens::own(running)),
+            Self::BrokerClaims {} => json!(running.service.broker_proofs.claims()),
+            Self::LockedOutClients(change, after) => {
+                json!(super::clients::locked_out(running, table, change, *after))
+            }
             Self::Topics(query) => json!(topics::list(table, query)),
             Self::Route(RouteQuery { topic }) => json!(route(table, topic)),
             Self::TroubledGroups(key) => json!(running.troubled_groups().remove(key).unwrap_or_default()),

@@ -6,12 +6,16 @@ use crate::peer_messages::SLOW_QUERY_CHANNEL;
 use crate::security::access::Credential;
 use bytes::Bytes;
 use raft::NodeId;
+use raft::util::{on_thread, report};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use std::time::Duration;
 use storage::RouteInfo;
 use storage::cluster_version::Feature;
 use storage::user::Role;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
+
+const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A lookup, and whom it is for. Below cluster version 11 a node sends only the lookup, since 0.3.0 refuses this.
 #[derive(Serialize, Deserialize)]
@@ -27,9 +31,13 @@ impl Relayed {
     fn is_admitted(&self, running: &RunningNode, table: &RouteInfo) -> bool {
         let is_admitted_here = match self.lookup {
             Lookup::Topics(_) | Lookup::Route(_) => running.server.access().lets_read(&self.caller, table),
-            Lookup::Requests(_) | Lookup::Clients(_) | Lookup::TroubledGroups(_) | Lookup::SecretUses {} => {
-                self.caller.role(table) == Some(Role::Operator)
-            }
+            Lookup::Requests(_)
+            | Lookup::Clients(_)
+            | Lookup::TroubledGroups(_)
+            | Lookup::SecretUses {}
+            | Lookup::Tokens {}
+            | Lookup::BrokerClaims {}
+            | Lookup::LockedOutClients(..) => self.caller.role(table) == Some(Role::Operator),
         };
         is_admitted_here || self.revision >= revision_of(table)
     }
@@ -91,7 +99,14 @@ fn parse_answer(answer: &[u8]) -> Result<Value, LookupError> {
 /// Executes a lookup on this node.
 pub(super) async fn look_up_here(running: &RunningNode, lookup: Lookup) -> Result<Value, LookupError> {
     let running = running.clone();
-    let answer = raft::util::report(move || lookup.answer(&running)).await;
+    let answer = match lookup {
+        // A disk that hangs must not hold up the reports.
+        Lookup::Tokens {} => {
+            let read = timeout(DISK_TIMEOUT, on_thread(move || lookup.answer(&running))).await;
+            read.map_err(|_| LookupError::unavailable("its disk does not answer"))?
+        }
+        _ => report(move || lookup.answer(&running)).await,
+    };
     answer.map_err(LookupError::unavailable)
 }
 

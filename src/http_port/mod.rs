@@ -24,6 +24,7 @@ mod history;
 mod host_names;
 mod kv;
 mod lists;
+mod lockouts;
 mod member_lookups;
 pub(crate) mod membership;
 mod metrics;
@@ -37,6 +38,7 @@ mod serve;
 mod server;
 mod settings;
 mod slots;
+mod tokens;
 mod users;
 pub(crate) mod watch;
 

@@ -48,20 +48,28 @@ pub(super) async fn config(State(running): State<RunningNode>) -> Json<ConfigVie
 pub(super) async fn set_access(
     State(running): State<RunningNode>,
     Extension(operator): Extension<Operator>,
-    Json(AccessSetting { name, value }): Json<AccessSetting>,
+    Json(setting): Json<AccessSetting>,
 ) -> Result<Json<AccessSetting>, ApiError> {
+    let (stored, change) = plan(&running, setting).await?;
+    let deadline = Instant::now() + CHANGE_TIMEOUT;
+    running.commit(operator.0, change, deadline).await.map_err(|error| ApiError::of_write(&error))?;
+    Ok(Json(stored))
+}
+
+/// Returns the setting as it would be stored, and the change that stores it.
+pub(super) async fn plan(
+    running: &RunningNode,
+    AccessSetting { name, value }: AccessSetting,
+) -> Result<(AccessSetting, Change), ApiError> {
     let (value, _) =
         parse_access(&name, &value).map_err(|why| ApiError::refused(StatusCode::BAD_REQUEST, why))?;
     if name == MODE_KEY && value == AclMode::Enforce.as_str() {
         // The first user may have been added at another node a moment ago.
-        let table = Freshness { stale: true, linearizable: true }.table(&running).await?;
-        if table.user_count() == 0 {
+        if Freshness::CURRENT.table(running).await?.user_count() == 0 {
             let why = "there is no user, so every broker and client would be refused; add one with `raft-namesrv users put`";
             return Err(ApiError::refused(StatusCode::CONFLICT, why.to_owned()));
         }
     }
     let change = Change::UpdateAccess(UpdateSettings { properties: vec![((&name).into(), (&value).into())] });
-    let deadline = Instant::now() + CHANGE_TIMEOUT;
-    running.commit(operator.0, change, deadline).await.map_err(|error| ApiError::of_write(&error))?;
-    Ok(Json(AccessSetting { name, value }))
+    Ok((AccessSetting { name, value }, change))
 }

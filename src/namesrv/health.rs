@@ -20,6 +20,7 @@ pub(crate) use topics::{
 pub(crate) use unlisted::Unlisted;
 
 use crate::liveness::Liveness;
+use crate::security::access::broker_proofs::RefusedBroker;
 use crate::util::address::{is_loopback, unusable};
 use crate::util::phrases::first_of;
 use crate::util::printable::distinct;
@@ -28,7 +29,7 @@ use losses::{Loss, LostProcess};
 use raft::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use storage::RouteInfo;
 use storage::command::{Name, Origin};
@@ -55,6 +56,8 @@ pub(crate) struct Observations {
     pub(crate) with_uncopied_topics: BTreeSet<Name>,
     /// By broker name, the sorted topics that stay routed although its master lacks them, as this node sees them.
     pub(crate) kept_topics: BTreeMap<Name, Arc<[Name]>>,
+    /// The brokers that a node refuses, sorted by name and address.
+    pub(crate) refused: Vec<RefusedBroker>,
     /// The number of brokers that no running node has heard.
     pub(crate) unheard: Option<u64>,
     /// Whether a broker without an idle time has not been heard. Otherwise it is only newer than these observations.
@@ -73,6 +76,19 @@ impl Observations {
         Self { idle_ms, held, only_nodes, unheard, has_gaps, ..Self::default() }
     }
 
+    /// Adds another node's refusals. Of a process's reasons, the first stays.
+    pub(crate) fn add_refused(&mut self, more: impl IntoIterator<Item = RefusedBroker>) {
+        self.refused.extend(more);
+        self.refused.sort_by(|a, b| (&a.broker, &a.address).cmp(&(&b.broker, &b.address)));
+        self.refused.dedup_by(|a, b| (&a.broker, &a.address) == (&b.broker, &b.address));
+    }
+
+    /// Returns the refused processes of a broker name.
+    pub(crate) fn refused_of(&self, broker: &str) -> &[RefusedBroker] {
+        let from = &self.refused[self.refused.partition_point(|one| *one.broker < *broker)..];
+        &from[..from.partition_point(|one| one.broker == broker)]
+    }
+
     /// Returns the marks that say that a process may be dead.
     pub(crate) fn marks(&self, table: &RouteInfo, key: &BrokerKey) -> Vec<Mark> {
         let times = self.idle_ms.get(key).zip(table.live(key));
@@ -88,7 +104,7 @@ fn present<const N: usize>(marks: [(bool, Mark); N]) -> Vec<Mark> {
     marks.into_iter().filter_map(|(applies, mark)| applies.then_some(mark)).collect()
 }
 
-/// A broker name. It has no members if it is only drained, controlled, displaced or lost.
+/// A broker name. It has no members if it is only drained, controlled, displaced, refused or lost.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "BrokerGroup"))]
@@ -116,13 +132,16 @@ pub(crate) struct GroupHealth {
     /// With the mark `conflict`, the two brokers and the setting to change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) conflict: Option<String>,
+    /// With the mark `refused`, those processes. They may have left the routes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) refused: Vec<RefusedBroker>,
 }
 
 impl GroupHealth {
     /// Formats the marks, the addresses of the lost processes, and a conflict.
     pub(crate) fn state(&self) -> String {
         let addresses: Vec<_> = self.lost.iter().map(|lost| distinct(&lost.address)).collect();
-        let marks = Mark::list_with_reason(&self.marks, self.drain_reason.as_deref());
+        let marks = Mark::list_with_reasons(&self.marks, self.drain_reason.as_deref(), self.refused.first());
         let state =
             if addresses.is_empty() { marks } else { format!("{marks} (last at {})", addresses.join(", ")) };
         match &self.conflict {
@@ -177,6 +196,7 @@ pub(crate) fn groups(
     let clashing = scans.clashing(table);
     let mut names: BTreeSet<&Name> = table.groups().map(|(name, _)| name).collect();
     names.extend(table.drains().map(|(name, _)| name).chain(losses.keys().chain(conflicts.keys()).copied()));
+    names.extend(seen.refused.iter().map(|refused| &refused.broker));
     names.extend(table.controlled_groups().filter(|_| table.is_controller()).map(|(name, _)| name));
     names
         .into_iter()
@@ -192,7 +212,7 @@ fn group(
     conflict: Option<String>,
     clashing: &BTreeSet<Name>,
 ) -> GroupHealth {
-    let registered = table.group(broker);
+    let (registered, refused) = (table.group(broker), seen.refused_of(broker));
     let member = |(id, address): &(i64, Name)| {
         let key = table.broker_key(broker, address)?;
         let live = table.live(&key)?;
@@ -205,6 +225,7 @@ fn group(
             timeout_ms: live.timeout_ms,
             marks: [
                 present([
+                    (refused.iter().any(|one| one.address == *address), Mark::Refused),
                     (unusable(address).is_some(), Mark::BadAddress),
                     (clashing.contains(address), Mark::AddressClash),
                 ]),
@@ -213,7 +234,8 @@ fn group(
                     (seen.has_gaps && !seen.idle_ms.contains_key(&key), Mark::Unheard),
                     (only_node.is_some(), Mark::OneNode),
                     (
-                        is_loopback(address) && live.origin.as_ref().is_some_and(is_remote),
+                        is_loopback(address)
+                            && live.origin.as_ref().and_then(Origin::ip).is_some_and(|ip| !ip.is_loopback()),
                         Mark::LoopbackAddress,
                     ),
                 ]),
@@ -232,6 +254,7 @@ fn group(
     let is_excluded = |id: &i64| table.directive(broker, Directive::Exclude(*id)).is_some();
     let own = present([
         (conflict.is_some(), Mark::Conflict),
+        (!refused.is_empty(), Mark::Refused),
         (!lost.is_empty() && registered.is_none(), Mark::Lost),
         (!has_master(table, broker), Mark::NoMaster),
         (is_single_copy(table, broker, has_lost_replica && members.len() == 1), Mark::SingleCopy),
@@ -258,13 +281,8 @@ fn group(
         members,
         lost,
         conflict,
+        refused: refused.to_vec(),
     }
-}
-
-/// Returns whether a request came from another address than loopback.
-fn is_remote(origin: &Origin) -> bool {
-    let peer = origin.peer.rsplit('@').next().and_then(|peer| peer.parse::<SocketAddr>().ok());
-    peer.is_some_and(|peer| !peer.ip().to_canonical().is_loopback())
 }
 
 /// Only a controller knows which replicas are in sync. Without one, `is_left_alone` decides.

@@ -4,14 +4,17 @@
 use super::running::RunningNode;
 use crate::api::StatusView;
 use crate::limits::PEER_QUERIES_MAX;
-use crate::peer_messages::{MessageKind, status_query};
+use crate::peer_messages::{MessageKind, QUERY_CHANNEL, REFUSED_BROKERS, status_query};
+use crate::security::access::broker_proofs::RefusedBroker;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
+use raft::util::join_all;
 use raft::{NodeId, PeerMessages};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 impl RunningNode {
     /// Fetches the status of another member.
@@ -26,6 +29,20 @@ impl RunningNode {
         let answer = answer.map_err(|error| error.reason)?;
         serde_json::from_slice(&answer)
             .map_err(|_| "it runs an older build, which answers only if --addr or --http names it".to_owned())
+    }
+
+    /// Fetches the brokers that the other members refuse, from those that answer in time.
+    pub(crate) async fn refused_elsewhere(&self, deadline: Instant) -> Vec<RefusedBroker> {
+        let status = self.node.status();
+        let ask = async |id| {
+            let question = Bytes::from_static(REFUSED_BROKERS);
+            // A message that reaches its own deadline may close the channel, which the controller's surveys share.
+            let answer = self.node.message(id, QUERY_CHANNEL, question, deadline + Duration::from_secs(60));
+            let answer = timeout_at(deadline, answer).await.ok()?.ok()?;
+            serde_json::from_slice::<Vec<RefusedBroker>>(&answer).ok()
+        };
+        let others = status.members.iter().map(|known| known.member.id).filter(|id| *id != status.node_id);
+        join_all(Vec::from_iter(others.map(ask))).await.into_iter().flatten().flatten().collect()
     }
 }
 
@@ -74,6 +91,9 @@ impl Questions {
             let answer = match MessageKind::of(&question.message) {
                 MessageKind::Status { with_hash } => {
                     serde_json::to_vec(&running.status(with_hash).await).ok()
+                }
+                MessageKind::RefusedBrokers => {
+                    serde_json::to_vec(&running.service.broker_proofs.refused(&running.node.table())).ok()
                 }
                 MessageKind::Lookup => look_up(running.clone(), question.message).await,
                 MessageKind::Liveness => None,

@@ -35,6 +35,10 @@ pub struct RunningNode {
     /// The configured addresses to publish.
     pub(crate) advertised: Arc<Advertised>,
     pub(crate) credentials: Arc<Credentials>,
+    /// The file of this node's own tokens for the HTTP port.
+    pub(crate) token_file: Arc<str>,
+    /// `httpTrustLoopback`.
+    pub(crate) trusts_loopback: bool,
     pub(crate) brokers: Arc<dyn Brokers>,
     pub(crate) snapshots: Arc<dyn Snapshots>,
     pub(crate) runtime: Arc<dyn Runtime>,

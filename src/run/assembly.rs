@@ -147,6 +147,11 @@ pub(crate) async fn assemble(
         liveness,
         is_pod: !config.pod_name.is_empty(),
         counters: Arc::default(),
+        token_file: match config.credentials.http_token_file.as_str() {
+            "" => config.data.join(storage::directory::TOKENS_FILE).display().to_string().into(),
+            path => path.into(),
+        },
+        trusts_loopback: config.credentials.http_trust_loopback,
         reported: Arc::new(Reported {
             disk_free_bytes: machine.disk_free_bytes,
             shown_settings: config.shown_settings.clone(),

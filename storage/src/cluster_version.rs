@@ -37,7 +37,8 @@ impl ClusterVersion {
     pub const NINTH: Self = Self(9);
     /// Adds the access settings, what each member's settings say, the role `operator`, and each rise to the history.
     pub const TENTH: Self = Self(10);
-    /// Adds the caller to the queries that a node relays, and the edits of settings that each member has missed.
+    /// Adds the caller to the queries that a node relays, the edits of settings that each member has missed, and
+    /// conditional changes of a user.
     pub const ELEVENTH: Self = Self(11);
     /// The highest version that this build supports.
     pub const KNOWN: Self = Self::ELEVENTH;
@@ -106,6 +107,8 @@ pub enum Feature {
     RelayedCallers,
     /// The tables remember the edits of settings that each member has missed, so that none comes back with it.
     MissedEdits,
+    /// A part of a user can be changed, on the condition that the rest is unchanged.
+    UserReplacements,
 }
 
 impl Feature {
@@ -119,7 +122,7 @@ impl Feature {
             }
             Self::ClosedPorts | Self::UnlistedMappings => ClusterVersion::NINTH,
             Self::OnePolicy | Self::DrainReasons => ClusterVersion::TENTH,
-            Self::RelayedCallers | Self::MissedEdits => ClusterVersion::ELEVENTH,
+            Self::RelayedCallers | Self::MissedEdits | Self::UserReplacements => ClusterVersion::ELEVENTH,
         }
     }
 }

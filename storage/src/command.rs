@@ -8,6 +8,7 @@ use crate::directives::SetDirective;
 use crate::overrides::{SetAddressView, SetDrain};
 use crate::user::{Role, User};
 use crate::{ClusterVersion, Position};
+use core::net::{IpAddr, SocketAddr};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -40,6 +41,14 @@ pub struct Origin {
     pub peer: Name,
     /// The proposer's wall clock, in milliseconds since the Unix epoch.
     pub unix_ms: u64,
+}
+
+impl Origin {
+    /// Returns the IP address of the requesting peer.
+    #[must_use]
+    pub fn ip(&self) -> Option<IpAddr> {
+        Some(self.peer.rsplit('@').next()?.parse::<SocketAddr>().ok()?.ip().to_canonical())
+    }
 }
 
 /// A mutation of the tables. Each needs a certain cluster version ([`Change::needs_version`]).
@@ -93,6 +102,8 @@ pub enum Change {
     UpdateAccess(UpdateSettings),
     /// A member tells which settings it was started with.
     ReportSettings(Box<SettingsReport>),
+    /// An operator changes a part of a user.
+    ReplaceUser(Box<ReplaceUser>),
     /// A test-only variant that needs the newest version. It must stay last.
     #[cfg(any(test, feature = "test-kit"))]
     PutKvOfTheNextVersion(PutKv),
@@ -148,6 +159,7 @@ impl Change {
             Self::SetUser(SetUser { user: Some(User { role: Role::Operator, .. }), .. })
             | Self::UpdateAccess(_)
             | Self::ReportSettings(_) => ClusterVersion::TENTH,
+            Self::ReplaceUser(_) => ClusterVersion::ELEVENTH,
             Self::SetUser(_) => ClusterVersion::THIRD,
             Self::RegisterBrokerWithDigest(..) => ClusterVersion::FOURTH,
             Self::UpdateGroup(_) => ClusterVersion::FIFTH,
@@ -499,4 +511,15 @@ pub struct SetUser {
     /// Allows deleting the last user, which opens the port to everyone. Apply enforces this because deletions
     /// can be concurrent.
     pub force: bool,
+}
+
+/// Replaces a user only if it is still as its proposer has read it, so that nothing that was revoked meanwhile comes back.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ReplaceUser {
+    /// The name that the user signs requests with.
+    pub access_key: Name,
+    /// The user that was read. With any other, the outcome is [`Outdated`](crate::Outcome::Outdated).
+    pub before: User,
+    /// What replaces it.
+    pub after: User,
 }

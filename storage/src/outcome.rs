@@ -15,7 +15,7 @@ pub enum Outcome {
         changed: bool,
     },
     /// Another broker holds this id with a higher `stateVersion`, or the controller has assigned the broker
-    /// another role. The reply is a success with no values.
+    /// another role. The reply is a success with no values. Or the user to replace has changed.
     Outdated,
     /// A first registration had exactly one topic. The reply is `register broker failed`.
     SingleTopic,

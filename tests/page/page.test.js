@@ -15,6 +15,7 @@ import './texts.js';
 import './outages.js';
 import './large-fleet.js';
 import './controller.js';
+import './sign-in.js';
 import './token.js';
 import './failures.js';
 

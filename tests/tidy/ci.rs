@@ -26,7 +26,7 @@ fn all_runs_every_step() {
 #[test]
 fn suites_and_gate_leave_out_only_known_steps() {
     let left_out = &steps(&["all"]) - &(&steps(&SUITES) | &steps(&[]));
-    assert_eq!(Vec::from_iter(left_out), ["kill_leader", "kill_random", "upgrade"]);
+    assert_eq!(Vec::from_iter(left_out), ["kill_leader", "kill_random", "securing", "upgrade"]);
 }
 
 #[test]

@@ -414,10 +414,37 @@ paths:
     post:
       operationId: changeUser
       tags: [users]
-      summary: Add, replace or delete a user
+      summary: Add, replace or delete a user, rotate its secret, or change its role
       responses:
         "200": {description: All users, headers: *stale}
         "409": {$ref: "#/components/responses/Failed"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
+  /api/v1/lockouts:
+    post:
+      operationId: listLockouts
+      tags: [users]
+      summary: Whom a change of a user or an access setting would lock out; it changes nothing
+      responses:
+        "200": {description: One page}
+        "409": {$ref: "#/components/responses/Failed"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
+  /api/v1/tokens:
+    get:
+      operationId: listTokens
+      tags: [users]
+      summary: The names of the tokens in every member's own file
+      responses:
+        "200": {description: One element per member}
+
+  /api/v1/identity:
+    get:
+      operationId: getIdentity
+      tags: [users]
+      summary: The user and the role that the request's credential has at this node
+      responses:
+        "200": {description: The sender}
 
   /api/v1/requests:
     get:

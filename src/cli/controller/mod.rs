@@ -147,7 +147,7 @@ fn rows(group: &GroupStatus) -> impl Iterator<Item = [String; 11]> {
             replica.address.to_string(),
             if group.master == Some(replica.id) { "master" } else { "slave" }.to_owned(),
             yes_no(replica.in_sync),
-            yes_no(replica.alive),
+            if replica.refused { "refused".to_owned() } else { yes_no(replica.alive) },
             or_dash(replica.idle_ms.map(seconds)),
             or_dash(replica.max_offset.map(|offset| offset.to_string())),
             or_dash(replica.lag_bytes.map(|bytes| format!("{bytes} B"))),

@@ -70,7 +70,13 @@ impl RouteHealth {
 
     pub(super) fn marked(&self) -> Vec<MarkedName> {
         let marked = self.marks.iter().filter(|(_, marks)| !marks.is_empty());
-        marked.map(|(broker, marks)| MarkedName { broker: broker.into(), marks: marks.clone() }).collect()
+        marked
+            .map(|(broker, marks)| MarkedName {
+                broker: broker.into(),
+                marks: marks.clone(),
+                refused: Vec::new(),
+            })
+            .collect()
     }
 }
 

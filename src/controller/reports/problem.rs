@@ -11,6 +11,7 @@ use crate::controller::decisions::winner::{self, Occasion};
 use crate::controller::decisions::{fence, first_election, recovery, step_down};
 use crate::util::advice::shell_word;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use storage::command::Name;
 use storage::controller::{Candidate, GroupPhase, id_list};
 
@@ -20,7 +21,8 @@ pub(crate) struct Problem {
     /// A stable identifier.
     #[cfg_attr(test, schemars(extend("x-extensible-enum" = [
         "new", "electing", "no-in-sync-replica", "imported", "restored", "unknown-history",
-        "role-not-taken", "plain-master", "awaiting-replicas", "log-lost", "switching", "paused", "excluded"
+        "role-not-taken", "plain-master", "awaiting-replicas", "log-lost", "switching", "paused", "excluded",
+        "refused"
     ])))]
     pub(crate) code: String,
     /// What is wrong, and what to do.
@@ -34,6 +36,19 @@ impl Problem {
     pub(super) fn of(seen: &Observed<'_>, unix_ms: u64) -> Option<Self> {
         let (code, text) = diagnose(seen, unix_ms)?;
         Some(Self { code: code.to_owned(), text: text + &return_advice(seen, code) + &removal_advice(seen) })
+    }
+
+    /// Replaces advice that takes these replicas for dead, unless the group is about to get a master anyway.
+    pub(super) fn blame_refusal(&mut self, broker: &str, ids: &BTreeSet<i64>) {
+        if ![ELECTING, "switching"].contains(&&*self.code) {
+            self.code = "refused".to_owned();
+            self.text = format!(
+                "replicas that the group needs ({}) are running, but the nodes refuse their requests. `raft-namesrv why {}` \
+                 shows the reason; correct their credentials, or the users and access settings",
+                id_list(ids),
+                shell_word(broker)
+            );
+        }
     }
 }
 

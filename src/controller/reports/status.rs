@@ -6,6 +6,7 @@ use super::problem::Problem;
 use super::uncopied::Uncopied;
 use crate::controller::decisions::observed::Observed;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use storage::command::Name;
 use storage::directives::{ALL_GROUPS, Directive};
 use storage::route_info::Given;
@@ -86,6 +87,9 @@ pub(crate) struct ReplicaStatus {
     /// Whether it is in the SyncStateSet.
     pub(crate) in_sync: bool,
     pub(crate) alive: bool,
+    /// Whether it is not alive only because its heartbeats lack permission.
+    #[serde(default)]
+    pub(crate) refused: bool,
     /// The fields below come from heartbeats, and are absent if no node has a recent one.
     pub(crate) idle_ms: Option<u64>,
     /// The epoch that it reports.
@@ -104,6 +108,19 @@ impl GroupStatus {
         self.maintenance.iter().any(|given| given.code == STOPPING && given.id == Some(id))
     }
 
+    /// Marks the replicas that the access check keeps from the controller, which takes them for dead.
+    pub(crate) fn mark_refused(&mut self, is_refused: impl Fn(&str) -> bool) {
+        for replica in &mut self.replicas {
+            replica.refused = !replica.alive && is_refused(&replica.address);
+        }
+        let is_needed = |replica: &&ReplicaStatus| replica.in_sync || self.sync_state_set.is_empty();
+        let refused = self.replicas.iter().filter(|replica| replica.refused).filter(is_needed);
+        let ids: BTreeSet<i64> = refused.map(|replica| replica.id).collect();
+        if let Some(problem) = self.problem.as_mut().filter(|_| !ids.is_empty()) {
+            problem.blame_refusal(&self.broker, &ids);
+        }
+    }
+
     pub(in crate::controller) fn of(seen: &Observed<'_>, unix_ms: u64) -> Self {
         let group = &*seen.group;
         let newest = |id: i64| seen.newest(id).map(|s| &s.heartbeat);
@@ -115,6 +132,7 @@ impl GroupStatus {
                 address: replica.address.clone(),
                 in_sync: group.sync_state_set.contains(&id),
                 alive: seen.is_alive(id),
+                refused: false,
                 idle_ms: seen.idle(id).and_then(|idle| u64::try_from(idle.as_millis()).ok()),
                 epoch: newest(id).map(|heartbeat| heartbeat.epoch),
                 max_offset,

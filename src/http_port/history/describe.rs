@@ -225,7 +225,7 @@ fn group_change_kind(change: &GroupChange) -> &'static str {
 fn reason(cause: RemovedBy) -> String {
     match cause {
         RemovedBy::Removal(Cause::Expired { idle_ms }) => {
-            format!("idle for {}; it stopped answering, or is cut off", seconds(idle_ms))
+            format!("idle for {}; no node accepted a heartbeat from it", seconds(idle_ms))
         }
         RemovedBy::Removal(Cause::Disconnected) => "it closed its last connection".to_owned(),
         RemovedBy::Removal(Cause::Refused) => "its port refuses connections".to_owned(),

@@ -23,6 +23,7 @@ impl MarkedHistory {
             group.broker == about
                 || table.queue(about, &group.broker).is_some()
                 || group.members.iter().any(|member| is_same(&member.address, about))
+                || group.refused.iter().any(|one| is_same(&one.address, about))
                 || (group.members.is_empty() && subject.is(&group.broker))
                 || former_hosts.contains(&&group.broker)
         };
@@ -39,7 +40,9 @@ impl MarkedHistory {
         }
         Self {
             history,
-            marked: marked.map(|GroupHealth { broker, marks, .. }| MarkedName { broker, marks }).collect(),
+            marked: marked
+                .map(|GroupHealth { broker, marks, refused, .. }| MarkedName { broker, marks, refused })
+                .collect(),
             writable: table.topic_row(about).map(|topic| health::is_writable(table, topic)),
             unlisted: Unlisted::select(table, seen, |broker, topic| broker == about || topic == about),
             lost_topics: routeless.of(Some(about), names_max),

@@ -81,7 +81,7 @@ fn topic_history_explains_removal_of_its_broker() {
     let removed = &view.records[2];
     assert_eq!(
         removed.what,
-        "broker-a id 0 at 10.0.0.1:10911 removed: idle for 12.3 s; it stopped answering, or is cut off"
+        "broker-a id 0 at 10.0.0.1:10911 removed: idle for 12.3 s; no node accepted a heartbeat from it"
     );
     assert_eq!((removed.node, removed.peer.as_str(), removed.revision), (2, "", 3));
     assert_eq!(removed.unix_ms, 3_603_000);

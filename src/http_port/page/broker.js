@@ -50,6 +50,7 @@ const drainDetails = ({ drainedBy, drainedUnixMs, drainReason }) => [
 const markNotices = (group) => bySeverity(group.marks).map(({ id, level, text, meaning }) =>
   notice(level, element('strong', { class: 'sentence' }, `${text}.`), ' ', meaning, id === 'drained' && drainDetails(group),
     id === 'conflict' && group.conflict && ` ${group.conflict}.`,
+    id === 'refused' && group.refused?.map(({ address, reason }) => ` ${distinct(address)}: ${reason.replace(/\.$/, '')}.`),
     id.endsWith('lost') && group.lost?.map(({ id, address }) => ` The ${role(id)} was at ${distinct(address)}.`)));
 
 /** @type {(place: Place, group: Group) => Content} */

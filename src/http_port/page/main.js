@@ -1,7 +1,8 @@
 // Shows the view that the URL names, and keeps it current.
 
-/** @import { Cluster, Content, Context, Place, Status } from './types.js' */
+/** @import { Cluster, Content, Context, Identity, Place, Status } from './types.js' */
 import { NOT_RESPONDING, TIMEOUT_MS, forgetResponses, hasToken, jsonApi, keptApi, needsToken, optional, useToken } from './api.js';
+import { forgetClients } from './clients.js';
 import { badge, notice, paragraph, update } from './dom.js';
 import { time } from './format.js';
 import { hasLegend, learnLegend } from './marks.js';
@@ -32,6 +33,8 @@ let lastAnswer;
 let outage;
 /** @type {ReturnType<typeof setTimeout> | undefined} Outlives canceled requests, so that clicks cannot put off the warning. */
 let silence;
+/** Whether the user has opened the form, which then stays until a token works. */
+let isSigningIn = false;
 
 /** @type {() => Place} */
 function place() {
@@ -77,6 +80,7 @@ async function showOutdated(error) {
     api,
     cluster: api('cluster'),
     marked: api('fleet', MARKED).catch(() => null),
+    identity: api('identity').catch(() => null),
     sampled: Promise.resolve(),
     isOutdated: true,
   };
@@ -107,15 +111,36 @@ function showName(name) {
   document.title = [part('title').textContent, name, 'raft-namesrv'].filter(Boolean).join(' · ');
 }
 
+/**
+ * Uses another token, or none. What the former has shown is forgotten.
+ * @type {(entered: string) => void}
+ */
+function changeToken(entered) {
+  useToken(entered);
+  forgetResponses();
+  forgetClients();
+  token.value = '';
+  showAccount(null);
+}
+
+/** @type {(identity: Identity | null) => void} */
+function showAccount(identity) {
+  if (identity?.role) isSigningIn = false;
+  const name = identity?.role ? identity.user ?? "This node's token" : null;
+  update(part('account'), hasToken() ? 'Sign out' : 'Sign in');
+  update(part('signed-in'), name && `Signed in: ${name}, with the role ${identity?.role}.`);
+  update(part('unknown-token'), identity && !name && notice('warn', 'This node does not know that token, so it shows only what everyone may see.'));
+}
+
 /** Refreshing stops until then, because the node logs each refusal. */
 function askForToken() {
-  forgetResponses();
   outage = undefined;
   update(part('health'), badge('bad', 'Unknown'));
   update(part('problem'), notice('warn', hasToken() ? 'This node does not know that token.' : 'This node shows its data only with a token.',
     ' Enter NAME:SECRET of any user. To create one that can only read, run raft-namesrv users put NAME --role client.'));
   update(part('view'));
-  useToken('');
+  if (hasToken()) changeToken('');
+  else forgetResponses();
   const takesFocus = part('sign-in').hidden && document.activeElement !== search;
   part('sign-in').hidden = false;
   if (takesFocus) token.focus();
@@ -132,13 +157,14 @@ async function refresh({ announce = false } = {}) {
     api,
     cluster: api('cluster'),
     marked: marked.then(learnLegend).catch(() => null),
+    identity: hasToken() ? api('identity').catch(() => null) : Promise.resolve(null),
     // Every view samples, so that the charts have no gaps when the user returns to them.
     sampled: sample(signal),
     isOutdated: false,
   };
   // The header neither waits for the view nor fails with it.
   const shown = optional(Promise.resolve(hasLegend() || context.marked).then(() => views[context.view].show(context)));
-  const header = optional(Promise.all([context.cluster, context.marked, api('status')]));
+  const header = optional(Promise.all([context.cluster, context.marked, api('status'), context.identity]));
   // A node that hangs would leave the wrong view until the timeout.
   if (outage) await showOutdated(outage);
   try {
@@ -150,7 +176,8 @@ async function refresh({ announce = false } = {}) {
     if (answers instanceof Error) throw answers;
     await marked.catch((error) => needsToken(error) && Promise.reject(error));
     if (signal.aborted) return;
-    const [cluster, fleet, status] = answers;
+    const [cluster, fleet, status, identity] = answers;
+    showAccount(identity);
     lastAnswer = { cluster, status };
     outage = undefined;
     update(part('health'), verdict(cluster, fleet));
@@ -158,7 +185,7 @@ async function refresh({ announce = false } = {}) {
     const content = await shown;
     if (signal.aborted) return;
     if (needsToken(content)) throw content;
-    part('sign-in').hidden = true;
+    part('sign-in').hidden = !isSigningIn;
     if (content instanceof Error) await showOutdated(content);
     else showView(content, Date.now());
   } catch (error) {
@@ -222,8 +249,21 @@ part('view').addEventListener('change', ({ target }) => {
 });
 part('sign-in').addEventListener('submit', (event) => {
   event.preventDefault();
-  useToken(token.value);
+  changeToken(token.value);
   refresh();
+});
+part('account').addEventListener('click', () => {
+  if (hasToken()) {
+    changeToken('');
+    isSigningIn = false;
+    update(part('view'));
+    refresh();
+    return;
+  }
+  // While the node demands a token, the form is all that the page has.
+  isSigningIn = part('sign-in').hidden === true || !part('view').hasChildNodes();
+  part('sign-in').hidden = !isSigningIn;
+  if (isSigningIn) token.focus();
 });
 live.addEventListener('change', () => (live.checked ? refresh() : clearTimeout(timer)));
 theme.addEventListener('change', () => setTheme(theme.value));
@@ -234,5 +274,6 @@ search.addEventListener('input', () => {
 });
 setTheme();
 useToken();
+showAccount(null);
 leavePosition();
 open();

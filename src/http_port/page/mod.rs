@@ -14,7 +14,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// Path, type and content.
-const FILES: [(&str, &str, &str); 29] = [
+const FILES: [(&str, &str, &str); 30] = [
     ("/", "text/html; charset=utf-8", include_str!("index.html")),
     ("/page/style.css", "text/css; charset=utf-8", include_str!("style.css")),
     ("/page/main.js", SCRIPT, include_str!("main.js")),
@@ -24,6 +24,7 @@ const FILES: [(&str, &str, &str); 29] = [
     ("/page/broker.js", SCRIPT, include_str!("broker.js")),
     ("/page/brokers.js", SCRIPT, include_str!("brokers.js")),
     ("/page/charts.js", SCRIPT, include_str!("charts.js")),
+    ("/page/clients.js", SCRIPT, include_str!("clients.js")),
     ("/page/compare.js", SCRIPT, include_str!("compare.js")),
     ("/page/configuration.js", SCRIPT, include_str!("configuration.js")),
     ("/page/controller.js", SCRIPT, include_str!("controller.js")),

@@ -1,7 +1,8 @@
-// One topic: its route on each node, and its history.
+// One topic: its route on each node, its clients and its history.
 
 /** @import { Answered, Column, Content, Context, History, Place, Route, RouteAnswer, RouteBroker, RouteQueues } from './types.js' */
 import { optional } from './api.js';
+import { topicClients } from './clients.js';
 import { agreement, named, notCompared, variants } from './compare.js';
 import { badge, block, code, element, heading, joined, notice, paragraph, quiet, whole } from './dom.js';
 import { counted, distinct, firstOf, number, role } from './format.js';
@@ -101,12 +102,13 @@ function lostBrokers(history) {
 /** @type {(context: Context) => Promise<Content>} */
 export async function routeView(context) {
   const { topic = '' } = context.query;
-  const [replies, history, fleet, hosts] = await Promise.all([
+  const [replies, history, fleet, hosts, clients] = await Promise.all([
     context.api('cluster/route', { topic }),
     fetchHistory(context, topic),
     context.marked,
     // The whole fleet's findings name only the first topics of each master.
     optional(context.api('fleet', { marked: true, stale: true, topic })),
+    topicClients(context, topic),
   ]);
   const unlisted = hosts instanceof Error ? [] : hosts.unlisted ?? [];
   const groups = variants(replies, (answer) => JSON.stringify(answer.route));
@@ -127,6 +129,7 @@ export async function routeView(context) {
     block(lostBrokers(history)),
     unlistedNotices(unlisted),
     block(groups.map((nodes) => routeOn(context, nodes, mark))),
+    clients,
     subjectHistory(context, history, fleet),
   ];
 }

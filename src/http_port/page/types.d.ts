@@ -25,6 +25,8 @@ export interface Context extends Place {
   cluster: Promise<Cluster>;
   /** The marked broker names; null if the node could not report them. */
   marked: Promise<Fleet | null>;
+  /** Whose token the page has; null without one, or if the node could not tell. */
+  identity: Promise<Identity | null>;
   /** Resolves once this refresh has sampled the metrics, or has failed to. */
   sampled: Promise<void>;
   /** Whether `api` only repeats earlier responses. The view must then not wait for the node. */
@@ -62,12 +64,14 @@ export interface TableOptions<Row> {
 
 export interface Responses {
   changes: Page<Change>;
+  clients: Schemas['Clients'];
   cluster: Cluster;
   'cluster/route': Reply<RouteAnswer>[];
   'cluster/topics': Reply<Page<Topic>>[];
   controller: Schemas['Controller'];
   fleet: Fleet;
   history: History;
+  identity: Identity;
   'kv/entries': Page<KvEntry>;
   settings: Schemas['Settings'];
   status: Status;
@@ -86,6 +90,7 @@ export interface Answered<Answer> {
 export type AddressView = Schemas['AddressView'];
 export type Alert = Schemas['ClusterAlert'];
 export type Change = Schemas['HistoryRecord'] & { section?: Schemas['Section'] };
+export type Client = Schemas['Client'];
 export type Cluster = Schemas['Cluster'];
 export type ClusterNode = Schemas['ClusterNode'];
 export type ControlledGroup = Schemas['ControlledGroup'];
@@ -93,6 +98,7 @@ export type Fleet = Schemas['Fleet'];
 export type Group = Schemas['BrokerGroup'];
 export type GroupMember = Group['members'][number];
 export type History = Schemas['History'];
+export type Identity = Schemas['Identity'];
 export type KvEntry = Schemas['KvPage']['items'][number];
 export type LostTopic = Schemas['LostTopicPage']['items'][number];
 export type Mark = Schemas['MarkInfo'];

@@ -1,5 +1,6 @@
 //! The marks, with their severity and their wording.
 
+use crate::security::access::broker_proofs::RefusedBroker;
 use serde::{Deserialize, Serialize};
 
 /// Something about a broker name or process that an operator should see. The most severe is first.
@@ -8,6 +9,7 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) enum Mark {
     Conflict,
+    Refused,
     Lost,
     NoMaster,
     BadAddress,
@@ -57,8 +59,9 @@ pub(crate) struct MarkInfo {
 }
 
 impl Mark {
-    pub(crate) const ALL: [Self; 18] = [
+    pub(crate) const ALL: [Self; 19] = [
         Self::Conflict,
+        Self::Refused,
         Self::Lost,
         Self::NoMaster,
         Self::BadAddress,
@@ -87,6 +90,7 @@ impl Mark {
     pub(crate) fn text(self) -> &'static str {
         match self {
             Self::Conflict => "conflict",
+            Self::Refused => "refused",
             Self::Lost => "lost",
             Self::NoMaster => "no master",
             Self::AddressClash => "address clash in a view",
@@ -113,7 +117,7 @@ impl Mark {
             Self::Conflict => (Level::Bad, "in a conflict"),
             Self::NoMaster => (Level::Bad, "without a master"),
             Self::AddressClash => (Level::Bad, "with an address clash"),
-            Self::Lost | Self::Held | Self::Frozen => (Level::Bad, self.text()),
+            Self::Refused | Self::Lost | Self::Held | Self::Frozen => (Level::Bad, self.text()),
             Self::Overdue => (Level::Warn, "overdue"),
             Self::SingleCopy => (Level::Warn, "with one copy left"),
             Self::UncopiedTopics => (Level::Warn, "with a slave that lacks topics"),
@@ -137,7 +141,12 @@ impl Mark {
             Self::Conflict => {
                 "Two processes share part of an identity, and keep displacing each other in the routes."
             }
-            Self::Lost => "The last process died within the past hour, and its queues have left the routes.",
+            Self::Refused => {
+                "A process is running, but lacks the permission to register. Correct its credentials, or the users and access settings."
+            }
+            Self::Lost => {
+                "The last process left the routes within the past hour without unregistering, and so did its queues."
+            }
             Self::NoMaster => "Producers cannot send to a broker name that has no master.",
             Self::AddressClash => {
                 "A view maps a process to another's address, so its clients get the registered one."
@@ -154,7 +163,9 @@ impl Mark {
                 "A slave in sync fails to copy its master's topics, so a failover to it would hide their messages."
             }
             Self::WriteWiped => "All of its topics are read-only, or most of them after a wipe.",
-            Self::ReplicaLost => "A process died within the past hour, and has not returned.",
+            Self::ReplicaLost => {
+                "A process left the routes within the past hour without unregistering, and has not returned."
+            }
             Self::Paused => "An operator has paused the elections, so a dead master is not replaced.",
             Self::Drained => "Producers send elsewhere, and consumers still read the backlog.",
             Self::Excluded => "An operator keeps a replica from becoming the master.",
@@ -176,14 +187,21 @@ impl Mark {
 
     /// Formats marks as a comma-separated list.
     pub(crate) fn list(marks: &[Self]) -> String {
-        Self::list_with_reason(marks, None)
+        Self::list_with_reasons(marks, None, None)
     }
 
-    /// Like [`Mark::list`], with the reason for a drain.
-    pub(crate) fn list_with_reason(marks: &[Self], reason: Option<&str>) -> String {
-        let text = |mark: &Self| match reason.filter(|_| *mark == Self::Drained) {
-            Some(reason) => format!("{} ({reason})", mark.text()),
-            None => mark.text().to_owned(),
+    /// Like [`Mark::list`], with the reasons for a drain and a refusal.
+    pub(crate) fn list_with_reasons(
+        marks: &[Self],
+        drain: Option<&str>,
+        refused: Option<&RefusedBroker>,
+    ) -> String {
+        let text = |mark: &Self| match (mark, drain, refused) {
+            (Self::Drained, Some(reason), _) => format!("{} ({reason})", mark.text()),
+            (Self::Refused, _, Some(one)) => {
+                format!("{} ({})", mark.text(), one.reason.trim_end_matches('.'))
+            }
+            _ => mark.text().to_owned(),
         };
         marks.iter().map(text).collect::<Vec<_>>().join(", ")
     }

@@ -43,6 +43,7 @@ use crate::remoting::protocol::{ReadMode, ReadOptions, Reply, Request, asks_only
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::request::{OPERATE, REGISTER_BROKER};
 use crate::remoting::wire::codes::result::TOPIC_NOT_EXIST;
+use crate::security::access::broker_proofs::BrokerProofs;
 use crate::security::access::{AuditLog, BrokerKeys};
 use crate::util::budget::{BudgetLimits, Budgets};
 use crate::util::counter::Counter;
@@ -150,6 +151,7 @@ pub struct Service {
     registrar: Arc<Registrar>,
     pub(crate) controller: Arc<Controller>,
     broker_keys: BrokerKeys,
+    pub(crate) broker_proofs: BrokerProofs,
     budgets: Arc<Budgets>,
     /// The audit log of refused requests and of requests that changed state.
     pub audit: Arc<AuditLog>,
@@ -211,6 +213,7 @@ impl Service {
             proposer,
             registrar: Arc::new(registrar),
             broker_keys: BrokerKeys::default(),
+            broker_proofs: BrokerProofs::default(),
             controller,
             budgets,
             audit,

@@ -18,9 +18,10 @@ use tokio::time::Instant;
 
 impl Service {
     /// Adds what only this node's registrations and questions to brokers show.
-    pub(crate) fn with_own_findings(&self, seen: Observations) -> Observations {
+    pub(crate) fn with_own_findings(&self, mut seen: Observations) -> Observations {
         let with_uncopied_topics = self.controller.groups_with_uncopied_topics();
         let (twins, kept_topics) = (self.registrar.twins(), self.registrar.kept_topics());
+        seen.add_refused(self.broker_proofs.refused(&self.table()));
         Observations { twins, kept_topics, with_uncopied_topics, ..seen }
     }
 

@@ -14,9 +14,9 @@ use crate::rocketmq_port::response_times::ResponseRun;
 use crate::rocketmq_port::shedding::Usage;
 use crate::rocketmq_port::socket::ClientStream;
 use crate::rocketmq_port::worker::{self, AuditedChange, RequestContext, Task};
-use crate::security::access::callers::{Batch, Call};
+use crate::security::access::callers::Batch;
 use crate::security::access::{
-    AclMode, AuditedRequest, Checked, Denial, NEEDED_ROLE_FIELD, Verdict, role_for, writes,
+    AclMode, AuditedRequest, Call, Checked, Denial, NEEDED_ROLE_FIELD, Verdict, role_for, writes,
 };
 use std::sync::Arc;
 use storage::RouteInfo;
@@ -130,7 +130,12 @@ impl<S: ClientStream> Connection<S> {
     ) -> Result<Option<&'t Name>, Reply> {
         let address = self.peer.ip();
         let checked = self.context.options.access.check(command, address, table);
-        self.caller.note(&self.context.callers, Call { address, command, checked: &checked, table }, calls);
+        let call = Call { address, command, checked: &checked, table };
+        self.caller.note(&self.context.callers, call, calls);
+        if is_from_broker(command.code) {
+            let connection = Arc::downgrade(&self.session());
+            self.context.service.broker_proofs.note(call, connection);
+        }
         let Checked { user, objection } = checked;
         let user =
             user.inspect(|proof| self.context.service.audit.note_use(*proof, table)).map(|proof| proof.name);

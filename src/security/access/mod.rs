@@ -3,10 +3,13 @@
 //! [`AccessRules::check`] is a pure function of the peer's address ([`Networks`]), the request's
 //! [`signature`], and the users and access settings in the tables.
 //! [`AuditLog`] keeps this node's records, including those for the HTTP port, and [`callers`] sums up who has called.
+//! [`broker_proofs`] and [`Claim`] let a node decide a caller's next request before it comes.
 
 mod audit;
 mod broker_keys;
+pub(crate) mod broker_proofs;
 pub(crate) mod callers;
+mod claim;
 mod credential;
 pub(crate) mod http_signature;
 mod networks;
@@ -17,6 +20,7 @@ mod writers;
 pub(crate) use audit::AuditedRequest;
 pub use audit::{AuditLog, AuditQuery, RequestRecord, Verdict};
 pub(crate) use broker_keys::BrokerKeys;
+pub(crate) use claim::Claim;
 pub(crate) use credential::Credential;
 pub(crate) use networks::parse_networks;
 pub(crate) use secret_uses::SecretUses;
@@ -139,6 +143,23 @@ pub(crate) fn split_token(token: &str) -> Option<(&str, &str)> {
     Some((&token[..at], &token[at + 1..]))
 }
 
+/// What a request asks for, and from where.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Demand {
+    pub(crate) code: i32,
+    pub(crate) needed: Role,
+    pub(crate) peer: IpAddr,
+}
+
+/// A request, and what the access check has made of it.
+#[derive(Clone, Copy)]
+pub(crate) struct Call<'a> {
+    pub(crate) address: IpAddr,
+    pub(crate) command: &'a RemotingCommand,
+    pub(crate) checked: &'a Checked<'a>,
+    pub(crate) table: &'a RouteInfo,
+}
+
 /// The result of an access check.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Checked<'t> {
@@ -187,7 +208,33 @@ impl AccessRules {
         peer: IpAddr,
         table: &'t RouteInfo,
     ) -> Checked<'t> {
-        let (code, needed, policy) = (command.code, role_for(command), self.policy(table));
+        let demand = Demand { code: command.code, needed: role_for(command), peer };
+        self.decide(demand, table, || Proof::of_request(command, table))
+    }
+
+    /// Returns why `after` refuses a request that `before` admits.
+    pub(crate) fn newly_refused(
+        &self,
+        demand: Demand,
+        claim: &Claim,
+        [before, after]: [&RouteInfo; 2],
+    ) -> Option<Denial> {
+        let refusal = |table| {
+            let (verdict, denial) = self.decide(demand, table, || claim.prove(table)).objection?;
+            (verdict == Verdict::Refused).then_some(denial)
+        };
+        refusal(after).filter(|_| refusal(before).is_none())
+    }
+
+    /// Calls `prove` only if the sender matters.
+    #[inline]
+    fn decide<'t>(
+        &self,
+        Demand { code, needed, peer }: Demand,
+        table: &'t RouteInfo,
+        prove: impl FnOnce() -> Result<Proof<'t>, Denial>,
+    ) -> Checked<'t> {
+        let policy = self.policy(table);
         if writes(code) && !policy.write_networks.is_empty() && !policy.write_networks.contains(peer) {
             let denial = Denial::NotInWriteNetworks { peer, code };
             return Checked { user: None, objection: Some((Verdict::Refused, denial)) };
@@ -196,7 +243,7 @@ impl AccessRules {
         if is_unused || policy.mode == AclMode::Off || (needed == Role::Client && policy.open_reads) {
             return Checked::default();
         }
-        let (user, denial) = match Proof::of_request(command, table) {
+        let (user, denial) = match prove() {
             Ok(user) if user.role >= needed => return Checked { user: Some(user), objection: None },
             Ok(user) => (Some(user), Denial::InsufficientRole { user: user.name.clone(), code, needed }),
             Err(denial) => (None, denial),

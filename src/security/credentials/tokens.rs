@@ -41,6 +41,10 @@ impl Tokens {
         parsed.collect::<Result<_, _>>().map(Self)
     }
 
+    pub(crate) fn into_names(self) -> Vec<String> {
+        self.0.into_iter().map(|(_, name)| name).collect()
+    }
+
     /// Returns the name of `token` if it is valid.
     pub(crate) fn name_of(&self, token: &str) -> Option<&str> {
         let presented = hash(token);

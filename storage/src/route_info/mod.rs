@@ -116,6 +116,7 @@ impl RouteInfo {
             Change::SetAddressView(set) => self.set_address_view(position, set, events),
             Change::RecordClusterEvent(event) => self.apply_cluster_event(at, event, &command.origin, events),
             Change::SetUser(set) => self.set_user(set, events),
+            Change::ReplaceUser(replace) => self.replace_user(replace, events),
             Change::RetireNode(retire) => self.retire_node(*retire),
             Change::AcknowledgeAlert(alert) => self.acknowledge_alert(alert),
             #[cfg(any(test, feature = "test-kit"))]
@@ -148,5 +149,14 @@ impl RouteInfo {
         }
         self.revision = Some(id);
         applied
+    }
+
+    /// Returns the tables as they would be after a change, and its outcome.
+    #[must_use]
+    pub fn with(&self, change: Change) -> (Self, Outcome) {
+        let (term, index) = self.revision.map_or((0, 0), |id| (id.term, id.index));
+        let (mut after, command) = (self.clone(), Command { origin: Origin::default(), change });
+        let outcome = after.apply(At { term, index: index + 1, number: 0 }, &command, &mut Vec::new());
+        (after, outcome)
     }
 }

@@ -54,13 +54,24 @@ fn security_page_enforces_users() {
     page.export(&format!("NAMESRV_ADDR={}", node.at()));
     page.replace("/var/lib/raft-namesrv", "data");
     page.run("raft-namesrv token", "");
-    for name in ["ops", "viewer", "brokers"] {
+    for name in ["alice", "brokers", "shop"] {
         page.run(&format!("raft-namesrv users put {name}"), "");
     }
+    page.run("raft-namesrv clients --refused", "recorded by");
     page.run("raft-namesrv settings set", "aclMode=enforce");
     let may_read =
         |flags: &str| page.shell(&format!("raft-namesrv kv list {flags}")).output().unwrap().status.success();
-    assert_eq!(["", "--token-file viewer.token"].map(may_read), [false, true]);
+    assert_eq!(["", "--token-file shop.token"].map(may_read), [false, true]);
+
+    page.export("RAFT_NAMESRV_TOKEN_FILE=token");
+    page.replace(" NAME ", " shop ");
+    let may_read = |page: &Transcript, file: &str| {
+        page.shell(&format!("raft-namesrv kv list --token-file {file}")).output().unwrap().status.success()
+    };
+    page.run("raft-namesrv users rotate", "");
+    assert_eq!(["shop.token", "new.token"].map(|file| may_read(&page, file)), [false, true]);
+    page.run("raft-namesrv users delete", "");
+    assert!(!may_read(&page, "new.token"));
 }
 
 #[test]

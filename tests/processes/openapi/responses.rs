@@ -217,10 +217,33 @@ fn users(api: &mut Api, node: &Node) {
     api.get(node, "users");
     Client::connect(node.address).unwrap().call_ok(&RemotingCommand::request(106, 1));
     api.get(node, "clients");
+    api.get(node, "tokens");
+    api.get(node, "identity");
+    api.post(node, "users", &json!({"change": "rotate", "accessKey": "ops", "secret": "new-sesame"}));
+    api.post(node, "users", &json!({"change": "finishRotation", "accessKey": "ops"}));
+    let demotion = json!({"change": "setRole", "accessKey": "ops", "role": "client"});
+    api.post(node, "lockouts", &json!({"of": {"user": demotion}, "after": "10.0.0.1"}));
+    api.post(node, "users", &demotion);
+    refused_broker(api, node);
     api.expect(409, node, "POST /api/v1/users", &json!({"change": "delete", "accessKey": "ops"}));
     api.post(node, "users", &json!({"change": "delete", "accessKey": "ops", "force": true}));
     api.get(node, "requests");
     api.get(node, "requests?refused=true");
+}
+
+fn refused_broker(api: &mut Api, node: &Node) {
+    let (mut broker, register) = (
+        Client::connect(node.address).unwrap(),
+        registration("outside", "0", "127.0.0.1:10941", &["a", "b"]),
+    );
+    broker.call_ok(&register);
+    let networks = |value| json!({"name": "writeNetworks", "value": value});
+    api.post(node, "lockouts", &json!({"of": {"setting": networks("10.0.0.0/8")}}));
+    api.post(node, "settings", &networks("10.0.0.0/8"));
+    assert_eq!(broker.call(&register).unwrap().code, 16);
+    api.get(node, "fleet");
+    api.get(node, "history?about=outside");
+    api.post(node, "settings", &networks(""));
 }
 
 fn history(api: &mut Api, node: &Node) {

@@ -6,10 +6,12 @@ mod clients;
 mod handshakes;
 mod http;
 mod lagging;
+mod lockouts;
 mod notices;
 mod operators;
 mod peers;
 mod roles;
+mod rotation;
 mod secrets;
 mod tls;
 

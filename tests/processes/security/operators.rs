@@ -46,8 +46,9 @@ pub(super) fn status_with(node: &Node, request: &str, token: &str) -> u16 {
 #[test]
 fn every_route_admits_exactly_its_roles_in_every_mode() {
     const OPEN: &str = "/ /livez /readyz /metrics /rocketmq/ /rocketmq/subgroup /api/v1 /api/v1/openapi.json \
-                        /api/v1/status /api/v1/cluster /api/v1/controller";
-    const PRIVATE: &str = "/api/v1/log /api/v1/backup /api/v1/users /api/v1/requests /api/v1/clients";
+                        /api/v1/status /api/v1/cluster /api/v1/controller /api/v1/identity";
+    const PRIVATE: &str =
+        "/api/v1/log /api/v1/backup /api/v1/users /api/v1/requests /api/v1/clients /api/v1/tokens";
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let node = files.node(UNTRUSTING);

@@ -1,8 +1,10 @@
 //! What a connection, or all connections of a row, have asked for.
 
 use crate::limits::CALLER_TOPICS_MAX;
-use crate::security::access::{Denial, Verdict};
+use crate::remoting::wire::codes::request::GET_ROUTEINFO_BY_TOPIC;
+use crate::security::access::{Demand, Denial, Verdict};
 use foldhash::HashSet;
+use std::net::IpAddr;
 use storage::user::Role;
 use tokio::time::Instant;
 use twox_hash::XxHash3_64;
@@ -25,6 +27,8 @@ pub(crate) struct Activity {
     pub(crate) requests: u64,
     /// The highest role that a request has needed.
     pub(crate) needed: Role,
+    /// The code of a request that `writeNetworks` applies to.
+    pub(super) write_code: Option<i32>,
     pub(crate) refusal: Option<Refusal>,
     /// Hashes of the names that were looked up, so that long names cost nothing. `None` once there were too many.
     topics: Option<HashSet<u64>>,
@@ -33,12 +37,26 @@ pub(crate) struct Activity {
 impl Activity {
     pub(super) fn new(at: Instant) -> Self {
         let topics = Some(HashSet::default());
-        Self { first: at, last: at, requests: 0, needed: Role::Client, refusal: None, topics }
+        Self {
+            first: at,
+            last: at,
+            requests: 0,
+            needed: Role::Client,
+            write_code: None,
+            refusal: None,
+            topics,
+        }
     }
 
     /// Returns the number of topics, or `None` if the caller may use any.
     pub(crate) fn topic_count(&self) -> Option<usize> {
         self.topics.as_ref().map(HashSet::len)
+    }
+
+    /// Returns the least and the most that the caller needs. One whose writes are refused can still lose its lookups.
+    pub(crate) fn demands(&self, peer: IpAddr) -> [Demand; 2] {
+        let least = Demand { code: GET_ROUTEINFO_BY_TOPIC, needed: Role::Client, peer };
+        [least, Demand { code: self.write_code.unwrap_or(least.code), needed: self.needed, peer }]
     }
 
     pub(crate) fn may_use(&self, topic: &str) -> bool {
@@ -59,6 +77,7 @@ impl Activity {
         self.last = self.last.max(other.last);
         self.requests += other.requests;
         self.needed = self.needed.max(other.needed);
+        self.write_code = self.write_code.or(other.write_code);
         let refused_at = |activity: &Self| activity.refusal.as_ref().map(|refusal| refusal.at);
         if refused_at(other) > refused_at(self) {
             self.refusal.clone_from(&other.refusal);

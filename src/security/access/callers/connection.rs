@@ -3,28 +3,16 @@
 use super::activity::hash;
 use super::{Callers, Claim, Identity, Refusal, Seat};
 use crate::remoting::protocol::asks_only_for_addresses;
-use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::request::GET_ROUTEINFO_BY_TOPIC;
-use crate::security::access::audit::claimed_name;
-use crate::security::access::{Checked, Denial, Proof, access_key, role_for};
+use crate::security::access::{Call, Proof, access_key, role_for, writes};
 use std::borrow::Cow;
-use std::net::IpAddr;
 use std::sync::Arc;
+use storage::LogId;
 use storage::command::Name;
 use storage::user::{Role, User};
-use storage::{LogId, RouteInfo};
 use tokio::time::Instant;
 
 const BATCH_MAX: usize = 16;
-
-/// A request, and what the access check has made of it.
-#[derive(Clone, Copy)]
-pub(crate) struct Call<'a> {
-    pub(crate) address: IpAddr,
-    pub(crate) command: &'a RemotingCommand,
-    pub(crate) checked: &'a Checked<'a>,
-    pub(crate) table: &'a RouteInfo,
-}
 
 /// Notes the requests of one connection. It counts as open in the row of its last request.
 #[derive(Default)]
@@ -81,6 +69,9 @@ impl CallerNotes {
         if needed > Role::Client || checked.objection.is_some() {
             let mut activity = seat.activity.lock();
             activity.needed = activity.needed.max(needed);
+            if writes(command.code) {
+                activity.write_code = Some(command.code);
+            }
             if let Some((verdict, denial)) = checked.objection.clone() {
                 activity.refusal = Some(Refusal { at: batch.at, verdict, denial });
             }
@@ -124,27 +115,17 @@ impl Seat {
 }
 
 fn claim_of<'a>(call: Call<'_>, verified: &'a mut Option<Box<Verified>>) -> Cow<'a, Claim> {
-    let Call { command, checked, table, .. } = call;
+    let Call { command, table, .. } = call;
     let Some(key) = access_key(command) else { return Cow::Borrowed(&Claim::Unsigned) };
-    let claim = |proof: Option<Proof<'_>>| match proof {
-        Some(proof) => Claim::Proven(proof.name.clone(), proof.secret.clone()),
-        None => Claim::Failed(claimed_name(key)),
-    };
-    let has_failed = matches!(checked.objection, Some((_, Denial::WrongSignature | Denial::UnknownUser(_))));
-    if checked.user.is_some() || has_failed {
-        return Cow::Owned(claim(checked.user));
+    if call.is_verified() {
+        return Cow::Owned(Claim::of(call));
     }
     let (hash, revision) = (hash(key), table.revision());
     let users =
         || Vec::from_iter(Proof::candidates(table, key).map(|(name, user)| (name.clone(), user.clone())));
     verified.take_if(|known| known.key != hash || (known.revision != revision && known.users != users()));
     let known = verified.get_or_insert_with(|| {
-        Box::new(Verified {
-            key: hash,
-            users: users(),
-            revision,
-            claim: claim(Proof::of_request(command, table).ok()),
-        })
+        Box::new(Verified { key: hash, users: users(), revision, claim: Claim::of(call) })
     });
     known.revision = revision;
     Cow::Borrowed(&known.claim)

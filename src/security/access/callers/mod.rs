@@ -9,8 +9,9 @@ mod connection;
 mod tests;
 
 pub(crate) use activity::{Activity, Refusal};
-pub(crate) use connection::{Batch, Call, CallerNotes};
+pub(crate) use connection::{Batch, CallerNotes};
 
+use super::Claim;
 use crate::limits::{CALLERS_BYTES_MAX, CALLERS_KEPT_FOR, CALLERS_PER_ADDRESS_MAX};
 use crate::remoting::wire::Language;
 use foldhash::HashMap;
@@ -20,22 +21,10 @@ use std::net::IpAddr;
 use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use storage::command::Name;
-use storage::user::Secret;
 use tokio::time::Instant;
 
 /// What a row costs without its topics, if its names are as long as they can be.
 const ROW_BYTES: usize = 1 << 10;
-
-/// Who a request says that it is from.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Claim {
-    Unsigned,
-    /// A user, and the secret that it has signed with.
-    Proven(Name, Secret),
-    /// An unknown user, or a wrong signature.
-    Failed(String),
-}
 
 /// What tells the callers of one address apart.
 #[derive(Debug, Clone, PartialEq, Eq)]

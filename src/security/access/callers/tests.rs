@@ -1,10 +1,10 @@
 use super::*;
 use crate::limits::CALLER_TOPICS_MAX;
 use crate::remoting::wire::RemotingCommand;
-use crate::security::access::{AccessRules, Verdict, signature};
+use crate::security::access::{AccessRules, Call, Verdict, signature};
 use std::time::Duration;
 use storage::command::{Change, Origin, SetUser};
-use storage::user::{Role, User};
+use storage::user::{Role, Secret, User};
 use storage::{ClusterVersion, Command, LogId, RouteInfo};
 use tokio::time::advance;
 

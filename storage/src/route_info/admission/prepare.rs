@@ -36,8 +36,8 @@ impl RouteInfo {
                 let (_, changes) = self.settings.updated_at(self.cluster_version, &update.properties);
                 changes.is_empty().then_some(Outcome::Done { changed: false })
             }
-            // An earlier change of the same setting may be in flight, and these are rare.
-            Change::UpdateAccess(_) | Change::ReportSettings(_) => None,
+            // An earlier change of the same setting or user may be in flight, and these are rare.
+            Change::UpdateAccess(_) | Change::ReportSettings(_) | Change::ReplaceUser(_) => None,
             Change::SetEvictionGuard(guard) => {
                 (guard.active == self.eviction_guard().is_some()).then_some(Outcome::Done { changed: false })
             }

@@ -1,6 +1,6 @@
 //! The user table for the RocketMQ port.
 
-use crate::command::{Name, SetUser};
+use crate::command::{Name, ReplaceUser, SetUser};
 use crate::outcome::{Event, Outcome};
 use crate::route_info::RouteInfo;
 use crate::user::User;
@@ -37,6 +37,21 @@ impl RouteInfo {
     pub(in crate::route_info) fn user_changes(&self, set: &SetUser) -> bool {
         let keeps_last = set.user.is_none() && self.users.len() == 1 && !set.force;
         !keeps_last && self.users.get(&set.access_key) != set.user.as_ref()
+    }
+
+    pub(in crate::route_info) fn replace_user(
+        &mut self,
+        replace: &ReplaceUser,
+        events: &mut Vec<Event>,
+    ) -> Outcome {
+        let ReplaceUser { access_key, before, after } = replace;
+        if self.users.get(access_key) != Some(before) {
+            return Outcome::Outdated;
+        }
+        self.set_user(
+            &SetUser { access_key: access_key.clone(), user: Some(after.clone()), force: false },
+            events,
+        )
     }
 
     pub(in crate::route_info) fn set_user(&mut self, set: &SetUser, events: &mut Vec<Event>) -> Outcome {

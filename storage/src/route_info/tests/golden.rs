@@ -153,6 +153,29 @@ fn version_2_changes_match_golden_and_survive_a_snapshot() {
 }
 
 #[test]
+fn replacement_of_a_user_is_encoded_stably_and_brings_nothing_back() {
+    use crate::command::{ReplaceUser, SetUser};
+    use crate::user::{Role, Secret, User};
+    let user = |role, secret| User { role, secrets: vec![Secret::new(secret)] };
+    let (before, after) = (user(Role::Broker, "s"), user(Role::Admin, "s"));
+    let replace = ReplaceUser { access_key: "k".into(), before: before.clone(), after: after.clone() };
+    let replace = Change::ReplaceUser(Box::new(replace));
+    assert_eq!(replace.needs_version(), ClusterVersion::ELEVENTH);
+    let encoded = crate::format::encode("change", &replace).unwrap();
+    assert_eq!(encoded, [1, 24, 1, b'k', 1, 1, 1, b's', 2, 1, 1, b's']);
+    let (empty, _) = RouteInfo::default().with(Change::RaiseClusterVersion(ClusterVersion::ELEVENTH));
+    let replaced = |user| {
+        let (table, _) = empty.with(Change::SetUser(SetUser { access_key: "k".into(), user, force: true }));
+        let (table, outcome) = table.with(replace.clone());
+        (table.user("k").map(|(_, user)| user.clone()), outcome)
+    };
+    assert_eq!(replaced(Some(before)), (Some(after), Outcome::Done { changed: true }));
+    for meanwhile in [None, Some(user(Role::Broker, "other")), Some(user(Role::Client, "s"))] {
+        assert_eq!(replaced(meanwhile.clone()), (meanwhile, Outcome::Outdated));
+    }
+}
+
+#[test]
 fn user_encoding_is_stable_and_secret_survives_a_snapshot() {
     use crate::user::{Role, Secret, User};
     let user = User { role: Role::Broker, secrets: vec![Secret::new("s")] };

@@ -182,25 +182,31 @@ fn process_row(
 
 /// Formats the marks of the process at `address`, with the reasons that its group knows.
 fn state(marks: &[Mark], group: Option<&GroupHealth>, address: &str) -> String {
-    let refused = group
-        .and_then(|group| group.refused.iter().find(|one| one.address == address).or(group.refused.first()));
+    let refused = group.and_then(|group| group.refused.iter().find(|one| one.address == address));
     Mark::list_with_reasons(marks, group.and_then(|group| group.drain_reason.as_deref()), refused)
 }
 
-/// Returns a row for each lost process, or one for a broker name that has no process at all.
+/// Returns a row for each process that is lost or refused and not registered, or one for a broker name that has no
+/// process at all.
 fn absent_rows(group: &GroupHealth) -> Vec<[String; 8]> {
     let (cluster, topics) = (group.cluster.as_deref().unwrap_or("-"), group.topics.to_string());
+    let is_lost = |address: &str| group.lost.iter().any(|lost| lost.address == address);
     let row = |id: &str, address: &str| {
-        let marks = match (group.members.is_empty(), group.refused.iter().any(|one| one.address == address)) {
-            (true, _) => &group.marks[..],
-            (false, true) => &[Mark::Refused, Mark::Lost],
-            (false, false) => &[Mark::Lost],
-        };
-        [cluster, &group.broker, id, address, "-", "-", &topics, &state(marks, Some(group), address)]
+        let is_refused = group.refused.iter().any(|one| one.address == address);
+        let mut marks =
+            if group.members.is_empty() { group.marks.clone() } else { vec![Mark::Refused, Mark::Lost] };
+        marks.retain(|mark| match mark {
+            Mark::Refused => is_refused,
+            Mark::Lost => is_lost(address),
+            _ => true,
+        });
+        [cluster, &group.broker, id, address, "-", "-", &topics, &state(&marks, Some(group), address)]
             .map(str::to_owned)
     };
-    if group.members.is_empty() && group.lost.is_empty() {
-        return vec![row("-", "-")];
-    }
-    group.lost.iter().map(|lost| row(&lost.id.to_string(), &lost.address)).collect()
+    let has_row =
+        |address: &str| is_lost(address) || group.members.iter().any(|member| member.address == address);
+    let refused = group.refused.iter().filter(|one| !has_row(&one.address)).map(|one| row("-", &one.address));
+    let rows =
+        Vec::from_iter(group.lost.iter().map(|lost| row(&lost.id.to_string(), &lost.address)).chain(refused));
+    if rows.is_empty() && group.members.is_empty() { vec![row("-", "-")] } else { rows }
 }

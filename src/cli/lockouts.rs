@@ -52,7 +52,7 @@ impl Guard {
                 );
                 return Ok(true);
             }
-            // A leaked secret must be revocable at a node that is too busy for reports. The change has its own checks.
+            // Nothing may keep a leaked secret from being revoked. The change has its own checks.
             Err(_) if self.force && !self.dry_run => return Ok(true),
             Err(failure) => return Err(failure),
         };

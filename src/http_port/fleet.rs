@@ -99,7 +99,9 @@ fn marks_of(group: &GroupHealth, address: &str) -> Vec<Mark> {
         members.flat_map(|member| &member.marks).collect()
     };
     let (own, others) = (of_members(true), of_members(false));
-    group.marks.iter().filter(|mark| own.contains(mark) || !others.contains(mark)).copied().collect()
+    // A refused process may have left the routes, so that no member has its mark.
+    let is_of_name = |mark: &Mark| *mark != Mark::Refused && !others.contains(mark);
+    group.marks.iter().filter(|mark| own.contains(mark) || is_of_name(mark)).copied().collect()
 }
 
 pub(super) async fn views(

@@ -5,7 +5,7 @@
 use super::browse::ask_all;
 use super::error::ApiError;
 use super::lists::Lookup;
-use super::{clients, replies, settings, users};
+use super::{clients, settings, users};
 use crate::api::{AccessChange, Freshness, LockedOutBroker, Lockouts, LockoutsQuery, MemberAnswer};
 use crate::node::RunningNode;
 use crate::remoting::wire::codes::request::REGISTER_BROKER;
@@ -13,8 +13,8 @@ use crate::security::access::broker_proofs::Claimants;
 use crate::security::access::{AccessRules, Claim, Credential, Demand};
 use axum::extract::State;
 use axum::http::StatusCode;
-use axum::response::Response;
 use axum::{Extension, Json};
+use raft::util::on_thread;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -32,7 +32,7 @@ pub(super) async fn list(
     State(running): State<RunningNode>,
     Extension(caller): Extension<Credential>,
     Json(LockoutsQuery { of, after }): Json<LockoutsQuery>,
-) -> Result<Response, ApiError> {
+) -> Result<Json<Lockouts>, ApiError> {
     let change = match of {
         AccessChange::Setting(setting) => settings::plan(&running, setting).await?.1,
         AccessChange::User(request) => users::plan(&running, request).await?,
@@ -53,21 +53,18 @@ pub(super) async fn list(
         async { if is_first { ask(Lookup::BrokerClaims {}).await } else { Vec::new() } },
         ask(Lookup::LockedOutClients(Box::new(change), after))
     );
-    // A busy node must not take its own silence for consent.
-    let own_id = running.node.status().node_id;
-    if let Some(why) = claims.iter().find(|member| member.id == own_id).and_then(|own| own.error.as_ref()) {
-        let why = format!("this node cannot check its brokers ({why}); try again, or ask another node");
-        return Err(ApiError::refused(StatusCode::SERVICE_UNAVAILABLE, why));
-    }
-    Ok(replies::json(move || {
+    let found = on_thread(move || {
         let claims = parse(claims);
         let (brokers, unchecked_brokers) = match is_first {
             true => brokers(running.server.access(), [&table, &changed], &claims),
             false => (Vec::new(), 0),
         };
         Lockouts { brokers, unchecked_brokers, clients: clients::page(callers) }
-    })
-    .await)
+    });
+    found
+        .await
+        .map(Json)
+        .map_err(|error| ApiError::refused(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))
 }
 
 fn parse(answers: Vec<MemberAnswer<Value>>) -> Vec<Claimants> {

@@ -15,7 +15,8 @@ use storage::cluster_version::Feature;
 use storage::user::Role;
 use tokio::time::{Instant, timeout};
 
-const DISK_TIMEOUT: Duration = Duration::from_secs(1);
+/// For a lookup that only leads to a warning.
+const PATIENCE: Duration = Duration::from_secs(1);
 
 /// A lookup, and whom it is for. Below cluster version 11 a node sends only the lookup, since 0.3.0 refuses this.
 #[derive(Serialize, Deserialize)]
@@ -99,11 +100,15 @@ fn parse_answer(answer: &[u8]) -> Result<Value, LookupError> {
 /// Executes a lookup on this node.
 pub(super) async fn look_up_here(running: &RunningNode, lookup: Lookup) -> Result<Value, LookupError> {
     let running = running.clone();
+    let is_late = |_| LookupError::unavailable("it is too busy, or its disk does not answer");
+    // A change of access waits for these, and must work at a node that has no time for reports.
     let answer = match lookup {
-        // A disk that hangs must not hold up the reports.
+        Lookup::BrokerClaims {} => on_thread(move || lookup.answer(&running)).await,
         Lookup::Tokens {} => {
-            let read = timeout(DISK_TIMEOUT, on_thread(move || lookup.answer(&running))).await;
-            read.map_err(|_| LookupError::unavailable("its disk does not answer"))?
+            timeout(PATIENCE, on_thread(move || lookup.answer(&running))).await.map_err(is_late)?
+        }
+        Lookup::LockedOutClients(..) => {
+            timeout(PATIENCE, report(move || lookup.answer(&running))).await.map_err(is_late)?
         }
         _ => report(move || lookup.answer(&running)).await,
     };

@@ -22,12 +22,12 @@ test("an operator signs in, sees a topic's clients and a refused broker, and sig
     offenses.splice(0, Infinity, ...offenses.filter((url) => !url.startsWith(direct)));
   });
   mkdirSync(data);
-  writeFileSync(`${data}/token`, run('token', 'first', '--add-to', `${data}/http-tokens`), { mode: 0o600 });
+  writeFileSync(`${data}.token`, run('token', 'first', '--add-to', `${data}/http-tokens`), { mode: 0o600 });
   start('serve', '--data', data, '--listen', `127.0.0.1:${port}`);
-  const operate = (...words) => run(...words, '--token-file', `${data}/token`, ...at);
+  const operate = (...words) => run(...words, '--token-file', `${data}.token`, ...at);
   await retry(() => operate('users', 'list'));
   const [operator, viewer] = ['operator', 'client'].map((role) => operate('users', 'put', `a-${role}`, '--role', role));
-  start('play', ...at, '--brokers', '1', '--topics', '1');
+  start('play', ...at, '--brokers', '1', '--topics', '2');
   await retry(() => run('route', 'play-topic-0', ...at));
 
   const button = (name) => page.getByRole('button', { name });

@@ -150,6 +150,23 @@ fn refused_broker_is_marked_at_every_node_until_it_is_accepted_again() {
 }
 
 #[test]
+fn slave_that_returns_with_a_wrong_secret_is_marked_and_its_master_is_not() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let node = files.node(&format!("{NO_DIALS} -DaclMode=enforce"));
+    files.add_user(&node, "broker");
+    let (mut brokers, slave) = (connect(&node), registration("g", "1", "slave:10911", &["g", "TBW102"]));
+    until_accepted(&mut brokers, &signed(registration_of("g"), "broker"));
+    until_accepted(&mut brokers, &signed(slave.clone(), "broker"));
+    until_accepted(&mut brokers, &signed(RemotingCommand { code: 104, ..slave.clone() }, "broker"));
+    assert_eq!(connect(&node).call(&signed(slave, "typo")).unwrap().code, REFUSED);
+    let table = until_prints(0, &format!("brokers --http {}", node.http()), "slave:10911");
+    let row = |address| table.lines().find(|row| row.contains(address)).unwrap().trim_end();
+    assert!(row("g:10911").ends_with(" ok"), "{table}");
+    assert!(row("slave:10911").ends_with(" refused (User:typo is not found)"), "{table}");
+}
+
+#[test]
 fn controller_does_not_advise_starting_a_replica_that_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());

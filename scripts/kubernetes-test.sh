@@ -133,6 +133,8 @@ for tag in 20261229=20261229 1.5=1.5 1.10=1.1 0123456=42798 "0=$version" "no=$ve
   check '    but with none in quotes' has_no_warning with_tag "'$written'"
   check '    and unchanged from --set' prints "raft-namesrv:$written\$" helm template "$chart" --set "image.tag=$written"
 done
+check '  takes a bare off as an aclMode' prints 'value: "off"' helm template "$chart" --values tests/kubernetes/bare-off.yaml
+check '    but no other boolean' exits 1 aclMode helm template "$chart" --set settings.aclMode=true
 check 'the user can be left to the platform' prints '^$' user_ids "$chart" --set userId=
 check '  or changed' prints '^(1000660000 ?){6}$' user_ids "$chart" --values tests/kubernetes/all-values.yaml
 check '  and stays if the values of an earlier release lack it' prints '^(9876 ?){6}$' user_ids "$chart" --set userId=null

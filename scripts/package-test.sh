@@ -48,6 +48,10 @@ configure() {
       >>/etc/raft-namesrv/namesrv.properties'
 }
 
+run_the_check() { on_host sh -ec "$(sed -n '/^## Upgrade/,$s/^\$ \(.*raft-namesrv-check\(.service\)\?\)$/\1/p' "$repository/deploy/debian/README.md")"; }
+
+fails_the_check() { ! run_the_check; }
+
 has_the_key() { eventually 60 prints '^kept$' on_host raft-namesrv kv get TEST key; }
 
 backups=/var/backups/raft-namesrv
@@ -123,8 +127,13 @@ before=$(unit MainPID)
 check 'the package is upgraded' on_host apt-get install --yes /packages/2.deb
 check '  while the node runs on' prints "^$before$" unit MainPID
 check '  and keeps the settings' on_host grep -x nodeId=7 /etc/raft-namesrv/namesrv.properties
-check '  the check passes, as the README has it' on_host systemd-run --collect --service-type oneshot --unit raft-namesrv-check --uid raft-namesrv \
-  -p EnvironmentFile=-/etc/raft-namesrv/environment raft-namesrv serve --check --config /etc/raft-namesrv/namesrv.properties
+on_host sh -ec 'install -m 640 -g raft-namesrv /etc/raft-namesrv/peer-secret /home/secret
+  cp /etc/raft-namesrv/namesrv.properties usual.properties
+  sed -i "s|^peerSecretFile=.*|peerSecretFile=/home/secret|" /etc/raft-namesrv/namesrv.properties'
+check "  the README's check fails for a file that the unit hides" fails_the_check
+check '    and names it' eventually 10 prints /home/secret on_host journalctl --unit raft-namesrv-check --since -1min
+on_host cp usual.properties /etc/raft-namesrv/namesrv.properties
+check '  it passes otherwise' run_the_check
 check '  and says so' eventually 10 prints 'node 7 would start' on_host journalctl --unit raft-namesrv-check --since -1min
 check 'the node is restarted' on_host systemctl restart raft-namesrv
 check '  and has the key' has_the_key

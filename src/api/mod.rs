@@ -31,7 +31,7 @@ pub use history::HistoryView;
 pub(crate) use history::*;
 pub(crate) use lockouts::*;
 pub(crate) use members::*;
-pub(crate) use request::{Endpoint, Raw, Request, Route};
+pub(crate) use request::{CHANGED_HEADER, Endpoint, Raw, Request, Route};
 pub(crate) use settings::*;
 pub use status::StatusView;
 pub(crate) use status::*;

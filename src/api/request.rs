@@ -6,6 +6,9 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use std::marker::PhantomData;
 
+/// The response header that says whether a request has changed anything, or a dry run would have.
+pub(crate) const CHANGED_HEADER: &str = "x-changed";
+
 /// A row of [the table](super::routes), without its types.
 #[derive(Debug)]
 pub(crate) struct Route {

@@ -107,6 +107,9 @@ pub(crate) struct TopicSummary {
     pub(crate) write_queues: i64,
     /// The write queues that producers send to.
     pub(crate) open_write_queues: i64,
+    /// The first eight broker names that have those queues.
+    #[serde(default)]
+    pub(crate) first_writable_on: Vec<Name>,
     /// Equal digests mean equal routes.
     pub(crate) route_digest: String,
     /// Whether producers have a queue to send to.

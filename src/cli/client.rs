@@ -2,9 +2,9 @@
 
 use super::cause::Cause;
 use super::target::HTTP_SCHEME;
-use super::{Failure, identity};
+use super::{Failure, changes, identity};
 use crate::client::{CallError, Connection, settings_of};
-use crate::remoting::protocol::{ADDRESSES_ONLY, ReadMode};
+use crate::remoting::protocol::{ADDRESSES_ONLY, CHANGED, ReadMode};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request, result};
 use bytes::Buf;
@@ -84,6 +84,14 @@ impl Client {
     pub(crate) async fn must(&mut self, command: &RemotingCommand) -> Result<RemotingCommand, Failure> {
         let response = self.call(command).await?;
         self.success(response)
+    }
+
+    /// Like [`Client::must`], for a write of which the command reports whether it has changed anything.
+    pub(super) async fn write(&mut self, command: RemotingCommand) -> Result<(), Failure> {
+        // A node adds fields of its own only to a request that has one.
+        let response = self.must(&command.with("__READ_MODE", "local")).await?;
+        response.field(CHANGED).inspect(|changed| changes::note(*changed == "true"));
+        Ok(())
     }
 
     /// Turns an error response into a failure with its code and remark.

@@ -3,9 +3,9 @@
 use super::cause::Cause;
 use super::client::Client;
 use super::target::{HTTP_SCHEME, Target, combine_failures, warn_skipped};
-use super::{Failure, identity, output};
+use super::{Failure, changes, identity, output};
 use crate::api::{ClusterQuery, ClusterView, HashQuery, Raw, Request, StatusView, routes};
-use crate::client::http::{Download, call, parse, send};
+use crate::client::http::{Download, parse, result, send};
 pub(crate) use crate::client::locate::Located;
 use crate::client::locate::{Locator, NotLocated};
 use crate::client::{CallError, HttpResponse};
@@ -215,7 +215,9 @@ pub(crate) async fn api_at<T: DeserializeOwned>(
     request: &Request<T>,
     timeout: Duration,
 ) -> Result<T, Failure> {
-    Ok(call(http, identity::get(), request, timeout).await?)
+    let response = send(http, identity::get(), request, timeout).await?;
+    response.changed.inspect(|changed| changes::note(*changed));
+    Ok(result(http, request, &response)?)
 }
 
 /// Streams a response of any length to `on_chunk`. `timeout` applies to each chunk.

@@ -163,7 +163,7 @@ fn done(target: &Target, what: &Value) -> Result<(), Failure> {
 async fn put(client: &mut Client, namespace: &str, key: &str, value: &str) -> Result<(), Failure> {
     let command = client.request(request::PUT_KV_CONFIG);
     let command = command.with("namespace", namespace).with("key", key).with("value", value);
-    client.must(&command).await?;
+    client.write(command).await?;
     if namespace == ORDER_TOPIC_NAMESPACE {
         warn_of_unusable_order(client, key, value).await;
     }
@@ -184,7 +184,7 @@ async fn warn_of_unusable_order(client: &mut Client, topic: &str, value: &str) {
 async fn delete(address: &str, namespace: &str, key: &str, target: &Target) -> Result<(), Failure> {
     let mut client = connect(address, target).await?;
     let command = client.request(request::DELETE_KV_CONFIG).with("namespace", namespace).with("key", key);
-    client.must(&command).await.map(drop)
+    client.write(command).await
 }
 
 async fn get(namespace: &str, key: &str, target: &Target) -> Result<(), Failure> {
@@ -288,6 +288,9 @@ async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
     let more = (1..IMPORT_CONNECTIONS_MAX.min(entries)).map(|_| connect(first.address(), target));
     let mut clients: Vec<Client> = join_all(more).await.into_iter().flatten().collect();
     clients.push(first);
+    if entries == 0 {
+        super::changes::note(false);
+    }
     let progress = ProgressBar::new(u64::try_from(entries).unwrap_or(0));
     let all = config.config_table.iter().flat_map(|(name, keys)| keys.iter().map(move |entry| (name, entry)));
     let (left, failure) = (Mutex::new(all), OnceLock::new());

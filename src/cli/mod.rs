@@ -5,6 +5,7 @@ pub(crate) mod alerts;
 pub(crate) mod arguments;
 pub(crate) mod brokers;
 pub(crate) mod cause;
+mod changes;
 pub(crate) mod client;
 pub(crate) mod clients;
 pub(crate) mod cluster_status;

@@ -25,7 +25,9 @@ pub(super) async fn run(operation: Operation, mode: Mode, target: &Target) -> Re
 }
 
 pub(super) async fn execute(operation: &Operation, target: &Target) -> Result<Report, Failure> {
-    target.first(async |address| send(operation, address, target).await).await
+    let report = target.first(async |address| send(operation, address, target).await).await?;
+    super::changes::note(report.changed);
+    Ok(report)
 }
 
 pub(super) fn print(report: &Report, target: &Target) -> Result<(), Failure> {

@@ -1,7 +1,7 @@
 //! Command output, as tables or JSON. If the reader leaves, a command goes on without output, so that it waits
 //! and exits as it would have.
 
-use super::Failure;
+use super::{Failure, changes};
 use crate::util::printable::{Keep, distinct, printable, printable_json};
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
@@ -71,13 +71,33 @@ pub(crate) fn bytes(parts: &[&[u8]]) -> io::Result<()> {
     }
 }
 
-/// Writes a pretty-printed JSON document.
+/// Writes a pretty-printed JSON document. After a change, an object gets the field `changed`, unless it has one.
 ///
 /// # Errors
 /// Fails if the disk is full.
 pub(crate) fn json<T: Serialize>(value: &T) -> io::Result<()> {
     HAS_DOCUMENT.store(true, Ordering::Relaxed);
-    write(&printable_json(&serde_json::to_string_pretty(value)?))
+    let lacks_field =
+        || serde_json::json!(value).as_object().is_some_and(|fields| !fields.contains_key("changed"));
+    let text = match changes::so_far().filter(|_| lacks_field()) {
+        Some(changed) => serde_json::to_string_pretty(&WithChanged { value, changed })?,
+        None => serde_json::to_string_pretty(value)?,
+    };
+    write(&printable_json(&text))
+}
+
+#[derive(Serialize)]
+struct WithChanged<'a, T> {
+    #[serde(flatten)]
+    value: &'a T,
+    changed: bool,
+}
+
+/// Ends a command that has succeeded. No other message on stderr has this word, because scripts look for it.
+pub(crate) fn say_if_unchanged() {
+    if changes::so_far() == Some(false) {
+        warning("unchanged");
+    }
 }
 
 /// Writes a JSON document on a single line, for streaming output.

@@ -204,7 +204,7 @@ async fn update_at_first(values: &Pairs, target: &Target) -> Result<Pairs, Failu
 /// Returns all settings after the change. A nameserver reports success even for a key that it ignores.
 async fn update(client: &mut Client, values: &Pairs) -> Result<Pairs, Failure> {
     let command = client.request(request::UPDATE_NAMESRV_CONFIG);
-    client.must(&command.with_body(properties_text(values).into_bytes())).await?;
+    client.write(command.with_body(properties_text(values).into_bytes())).await?;
     // On the same connection, because only that node is sure to have applied the change.
     Ok(client.settings().await.map_err(Failure::after_change)?.into_iter().collect())
 }
@@ -284,6 +284,7 @@ async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
     let changed: Vec<_> = changed
         .map(|(key, to)| Changed { key: key.clone(), from: before.get(key).cloned(), to: to.clone() })
         .collect();
+    super::changes::note(!changed.is_empty());
     if target.format() == Format::Json {
         return Ok(output::json(&json!({ "set": wanted.len(), "changed": changed }))?);
     }

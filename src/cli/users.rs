@@ -166,7 +166,7 @@ async fn change(
         && let Some(mistake) =
             near_miss(access_key, users.iter().map(|user| &user.access_key).filter(|key| *key != access_key))
     {
-        output::warning(&format!("warning: {mistake}; that user is unchanged"));
+        output::warning(&format!("warning: {mistake}; that user stays as it is"));
     }
     Ok(Some(Listing { users, acl_modes, node_tokens, token }))
 }

@@ -4,6 +4,7 @@ use super::{Failure, http, output, output::Format, target::Target};
 use crate::api::{HistoryQuery, HistoryView, MarkedHistory, MemberAnswer, routes};
 use crate::namesrv::health::{LostTopics, Mark, Unlisted};
 use crate::security::access::{AuditQuery, RequestRecord};
+use crate::util::phrases::counted;
 use crate::util::printable::distinct;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use std::time::{Duration, UNIX_EPOCH};
@@ -183,6 +184,12 @@ fn print_lost_topics(lost: &LostTopics, limit: usize) -> Result<(), Failure> {
                 .chain(more)
                 .collect::<Vec<_>>(),
         )?;
+    }
+    if let Some(count @ 1..) = lost.with_fewer_queues {
+        output::line(&format!(
+            "{} lost its queues, and kept those of other brokers",
+            counted(count, "topic")
+        ))?;
     }
     if lost.incomplete {
         output::line(LostTopics::INCOMPLETE)?;

@@ -157,8 +157,12 @@ mod tests {
             (503, None, Fate::Unavailable),
             (504, None, Fate::OutcomeUnknown),
         ] {
-            let response =
-                HttpResponse { status: status.try_into().unwrap(), error_code, body: String::new() };
+            let response = HttpResponse {
+                status: status.try_into().unwrap(),
+                error_code,
+                changed: None,
+                body: String::new(),
+            };
             assert_eq!(CallError::of_response("a:1", &Method::POST, &response).fate, fate, "{status}");
         }
     }

@@ -24,9 +24,17 @@ pub(crate) async fn call<T: DeserializeOwned>(
     request: &api::Request<T>,
     timeout: Duration,
 ) -> Result<T, CallError> {
-    let response = send(address, identity, request, timeout).await?;
+    result(address, request, &send(address, identity, request, timeout).await?)
+}
+
+/// Decodes a response of the JSON API, whatever its status.
+pub(crate) fn result<T: DeserializeOwned>(
+    address: &str,
+    request: &api::Request<T>,
+    response: &HttpResponse,
+) -> Result<T, CallError> {
     if response.status != StatusCode::OK {
-        return Err(CallError::of_response(address, &request.method, &response));
+        return Err(CallError::of_response(address, &request.method, response));
     }
     parse(address, request, response.body.as_bytes())
 }
@@ -110,8 +118,9 @@ async fn collect(response: Response<Incoming>) -> Result<HttpResponse, Error> {
     let status = response.status();
     let error_code =
         response.headers().get(HTTP_HEADER).and_then(|code| ErrorCode::decode(code.to_str().ok()?));
+    let changed = response.headers().get(api::CHANGED_HEADER).map(|value| value == "true");
     let bytes = Limited::new(response.into_body(), HTTP_RESPONSE_BYTES_MAX).collect().await?.to_bytes();
-    Ok(HttpResponse { status, error_code, body: String::from_utf8_lossy(&bytes).into_owned() })
+    Ok(HttpResponse { status, error_code, changed, body: String::from_utf8_lossy(&bytes).into_owned() })
 }
 
 /// A response of any length, which is read in chunks.

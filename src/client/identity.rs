@@ -42,6 +42,7 @@ pub struct ClientCredentials {
 #[derive(Clone, Default)]
 pub(crate) struct Identity {
     pub(crate) token: Option<Secret>,
+    token_file: Option<String>,
     user: Option<(String, Secret)>,
     pub(super) rocketmq_tls: Option<Arc<ClientConfig>>,
     pub(crate) http_tls: Option<Arc<ClientConfig>>,
@@ -54,7 +55,13 @@ impl Identity {
 
     /// The same trust and certificate, for an address that may not be a node's.
     pub(crate) fn without_secrets(&self) -> Self {
-        Self { token: None, user: None, ..self.clone() }
+        Self { token: None, token_file: None, user: None, ..self.clone() }
+    }
+
+    /// Reads the token's file again, using blocking I/O.
+    pub(crate) fn with_current_token(self) -> Result<Self, String> {
+        let token = self.token_file.as_deref().map(|path| read_token(path, |_| ())).transpose()?;
+        Ok(Self { token, ..self })
     }
 
     /// Signs an HTTP read if a user is configured.
@@ -83,10 +90,7 @@ impl ClientCredentials {
             (None, None) => None,
             _ => return Err("--access-key and --secret-key-file must be used together".to_owned()),
         };
-        let token = self.token_file.as_deref();
-        let token =
-            token.map(|path| first_secret(path, read_with(SecretFile::parse_token, path, warn)?, None));
-        let token = token.transpose()?.map(|(token, _)| token);
+        let token = self.token_file.as_deref().map(|path| read_token(path, warn)).transpose()?;
         let user = user.or_else(|| {
             let (name, secret) = split_token(str::from_utf8(token.as_ref()?.expose()).ok()?)?;
             Some((name.to_owned(), Secret::new(secret)))
@@ -94,7 +98,7 @@ impl ClientCredentials {
         let config = self.tls_config(warn)?.map(Arc::new);
         let rocketmq_tls = config.clone().filter(|_| self.tls);
         let http_tls = config.filter(|_| self.https);
-        Ok(Identity { token, user, rocketmq_tls, http_tls })
+        Ok(Identity { token, token_file: self.token_file.clone(), user, rocketmq_tls, http_tls })
     }
 
     fn tls_config(&self, warn: fn(&str)) -> Result<Option<ClientConfig>, String> {
@@ -127,6 +131,10 @@ pub(crate) fn read_with(
         warn(warning);
     }
     Ok(file)
+}
+
+fn read_token(path: &str, warn: fn(&str)) -> Result<Secret, String> {
+    Ok(first_secret(path, read_with(SecretFile::parse_token, path, warn)?, None)?.0)
 }
 
 /// Returns the first secret in a file, and the user that the file names, if any.

@@ -7,6 +7,9 @@ use hyper::StatusCode;
 pub(crate) struct HttpResponse {
     pub(crate) status: StatusCode,
     pub(crate) error_code: Option<ErrorCode>,
+    /// From the response to a change.
+    #[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only commands report it"))]
+    pub(crate) changed: Option<bool>,
     pub(crate) body: String,
 }
 
@@ -33,8 +36,12 @@ mod tests {
             ("[1]", "a:1 returned 404: [1]"),
             ("", "a:1 returned 404: Not Found"),
         ] {
-            let response =
-                HttpResponse { status: StatusCode::NOT_FOUND, error_code: None, body: body.into() };
+            let response = HttpResponse {
+                status: StatusCode::NOT_FOUND,
+                error_code: None,
+                changed: None,
+                body: body.into(),
+            };
             assert_eq!(response.describe("a:1"), expected);
         }
     }

@@ -44,7 +44,6 @@ pub(crate) use members::{Members, parse_node_id};
 pub(crate) use near_miss::near_miss;
 pub(crate) use options::DIRECTORY_ID_KEY;
 pub use options::NodeConfig;
-pub(crate) use pod::ID_STEP;
 pub(crate) use security::check_unknown;
 pub(crate) use table::settings;
 pub(crate) use value::{Parsed, parse_replicated};

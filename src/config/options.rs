@@ -70,6 +70,8 @@ pub struct NodeConfig {
     pub probe_timeout: Duration,
     /// The name of this node's StatefulSet pod; empty if it is none.
     pub pod_name: String,
+    /// Whether the data directory says that the node has taken a voter's place.
+    pub(crate) has_replaced_a_voter: bool,
     /// Where `clusterTest` sends lookups.
     pub upstream: Option<Source>,
 }
@@ -109,6 +111,7 @@ impl NodeConfig {
             liveness: LivenessOptions::new(node_id),
             probe_timeout: Duration::from_secs(10),
             pod_name: String::new(),
+            has_replaced_a_voter: false,
             upstream: None,
         }
     }

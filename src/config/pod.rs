@@ -1,9 +1,6 @@
 //! Derives the node id of a StatefulSet pod from its name.
 
-use raft::{Member, NodeId};
-
-/// The ids of a node that replaces itself differ by this step: the pod with ordinal 2 is node 3, then 103, then 203.
-pub(crate) const ID_STEP: NodeId = 100;
+use raft::{ID_STEP, Member, NodeId};
 
 /// Returns the id that a pod uses at bootstrap: its ordinal plus one.
 pub(super) fn first_id(pod_name: &str, given: Option<NodeId>, members: &[Member]) -> Result<NodeId, String> {

@@ -1,6 +1,7 @@
 //! The endpoints for the cluster view and for acknowledging alerts.
 
 use super::authorize::Operator;
+use super::changed::Changed;
 use super::error::ApiError;
 use super::lists::Lookup;
 use super::{browse, names};
@@ -71,7 +72,7 @@ pub(super) async fn acknowledge(
     State(running): State<RunningNode>,
     Extension(operator): Extension<Operator>,
     Json(request): Json<AcknowledgeRequest>,
-) -> Result<Json<AcknowledgeRequest>, ApiError> {
+) -> Result<Changed<AcknowledgeRequest>, ApiError> {
     check(&request).map_err(|why| ApiError::refused(StatusCode::BAD_REQUEST, why))?;
     let key = request.key.as_str();
     let seconds = request.seconds;
@@ -80,11 +81,13 @@ pub(super) async fn acknowledge(
     let changes = changes(&running, key, until_unix_ms).await;
     let deadline = Instant::now() + PROPOSAL_TIMEOUT;
     // In this order, an acknowledgment that fails halfway does not cover more than was asked.
+    let mut changed = false;
     for step in changes {
         let commit = |alert| running.commit(operator.0.clone(), Change::AcknowledgeAlert(alert), deadline);
-        try_join_all(step.into_iter().map(commit)).await.map_err(|e| ApiError::of_write(&e))?;
+        let done = try_join_all(step.into_iter().map(commit)).await.map_err(|e| ApiError::of_write(&e))?;
+        changed |= done.iter().any(|done| done.outcome == storage::Outcome::Done { changed: true });
     }
-    Ok(Json(request))
+    Ok(Changed(changed, request))
 }
 
 /// Returns the steps that add the affected groups, set the key itself, and remove the former groups.

@@ -1,6 +1,7 @@
 //! `/api/v1/controller`: the status of controlled groups, switchovers, maintenance and imports.
 
 use super::authorize::Operator;
+use super::changed::Changed;
 use super::error::ApiError;
 use super::{fleet, names, replies};
 use crate::api::{
@@ -47,7 +48,7 @@ pub(super) async fn elect(
     State(running): State<RunningNode>,
     Extension(operator): Extension<Operator>,
     Json(ElectRequest { broker, id, force, fence, allow_missing_topics, dry_run }): Json<ElectRequest>,
-) -> Result<Json<GroupResult>, ApiError> {
+) -> Result<Changed<GroupResult>, ApiError> {
     let caller = caller(operator, &broker)?;
     let (controller, brokers) = (&running.service.controller, &*running.brokers);
     let failed = |error| failed_for(&running, &broker, id, error);
@@ -60,7 +61,9 @@ pub(super) async fn elect(
     if dry_run {
         let (preview, risk) =
             controller.preview(brokers, &broker, id, manner, &caller).await.map_err(failed)?;
-        return Ok(Json(GroupResult { broker, change: None, risk, preview: Some(preview) }));
+        let master = running.node.table().controlled_group(&broker).master;
+        let would_change = preview.allowed && preview.winner != master;
+        return Ok(Changed(would_change, GroupResult { broker, change: None, risk, preview: Some(preview) }));
     }
     if !matches!(manner, Manner::Fenced(_)) {
         let change = controller.elect(&broker, id, force, &caller).await.map_err(failed)?;
@@ -68,14 +71,15 @@ pub(super) async fn elect(
     }
     let (change, risk) =
         controller.switch_over(brokers, &broker, id, missing, &caller).await.map_err(failed)?;
-    Ok(Json(GroupResult { broker, change: change.map(|change| change.to_string()), risk, preview: None }))
+    let Changed(changed, done) = result(broker, change);
+    Ok(Changed(changed, GroupResult { risk, ..done }))
 }
 
 pub(super) async fn import(
     State(running): State<RunningNode>,
     Extension(operator): Extension<Operator>,
     Json(ImportRequest { broker, source, dry_run }): Json<ImportRequest>,
-) -> Result<Json<GroupResult>, ApiError> {
+) -> Result<Changed<GroupResult>, ApiError> {
     let caller = caller(operator, &broker)?;
     let change =
         running.service.controller.import(&broker, &source, dry_run, &caller).await.map_err(failed)?;
@@ -86,7 +90,7 @@ pub(super) async fn maintain(
     State(running): State<RunningNode>,
     Extension(operator): Extension<Operator>,
     Json(MaintenanceRequest { action, broker, id, reason, undo, dry_run }): Json<MaintenanceRequest>,
-) -> Result<Json<Maintained>, ApiError> {
+) -> Result<Changed<Maintained>, ApiError> {
     let invalid = |why| ApiError::refused(StatusCode::BAD_REQUEST, why);
     check_reason(reason.as_deref().unwrap_or_default()).map_err(invalid)?;
     let directive = match (action, id) {
@@ -101,7 +105,7 @@ pub(super) async fn maintain(
         .controller
         .maintain(&*running.brokers, &broker, order, &caller(operator, &broker)?)
         .await
-        .map(Json)
+        .map(|done| Changed(done.change.is_some(), done))
         .map_err(|error| failed_for(&running, &broker, id, error))
 }
 
@@ -115,8 +119,9 @@ fn caller(operator: Operator, broker: &str) -> Result<Caller<'static>, ApiError>
     Ok(Caller { peer, is_permitted: &|_| true, deadline: Instant::now() + TIMEOUT })
 }
 
-fn result(broker: Name, change: Option<GroupChange>) -> Json<GroupResult> {
-    Json(GroupResult { broker, change: change.map(|change| change.to_string()), risk: None, preview: None })
+fn result(broker: Name, change: Option<GroupChange>) -> Changed<GroupResult> {
+    let change = change.map(|change| change.to_string());
+    Changed(change.is_some(), GroupResult { broker, change, risk: None, preview: None })
 }
 
 /// Like [`failed`], for a request about a group, or about one of its replicas.

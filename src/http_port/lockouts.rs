@@ -3,6 +3,7 @@
 //! The members only tell what their brokers have signed with. This node decides, with tables that are known to be current.
 
 use super::browse::ask_all;
+use super::changed::Changed;
 use super::error::ApiError;
 use super::lists::Lookup;
 use super::{clients, settings, users};
@@ -32,7 +33,7 @@ pub(super) async fn list(
     State(running): State<RunningNode>,
     Extension(caller): Extension<Credential>,
     Json(LockoutsQuery { of, after }): Json<LockoutsQuery>,
-) -> Result<Json<Lockouts>, ApiError> {
+) -> Result<Changed<Lockouts>, ApiError> {
     let change = match of {
         AccessChange::Setting(setting) => settings::plan(&running, setting).await?.1,
         AccessChange::User(request) => users::plan(&running, request).await?,
@@ -63,7 +64,7 @@ pub(super) async fn list(
     });
     found
         .await
-        .map(Json)
+        .map(|found| Changed::by(&outcome, found))
         .map_err(|error| ApiError::refused(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))
 }
 

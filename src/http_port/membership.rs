@@ -1,6 +1,7 @@
 //! Changes of the members and transfers of leadership, for the HTTP port and for embedded nodes.
 
 use super::authorize::Operator;
+use super::changed::Changed;
 use super::error::ApiError;
 use super::retirement;
 use crate::api::{MemberChangeRequest, MemberView, TransferRequest, TransferResponse};
@@ -13,6 +14,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for a membership change. It is long because a new node has to catch up first.
 pub(crate) const MEMBERS_TIMEOUT: Duration = Duration::from_secs(110);
 
@@ -88,12 +90,15 @@ pub(super) async fn post_members(
     State(running): State<RunningNode>,
     Extension(Operator(operator)): Extension<Operator>,
     Json(request): Json<MemberChangeRequest>,
-) -> Result<Json<Vec<MemberView>>, ApiError> {
+) -> Result<Changed<Vec<MemberView>>, ApiError> {
     let (force, dry_run) = match request {
         MemberChangeRequest::Remove { force, dry_run, .. }
         | MemberChangeRequest::Replace { force, dry_run, .. } => (force, dry_run),
         _ => (false, false),
     };
+    // Only current members show what the request changes. Without a leader, the change itself fails or waits.
+    drop(running.node.read_barrier(Instant::now() + BARRIER_TIMEOUT).await);
+    let before = Vec::from_iter(running.node.status().members.iter().map(MemberView::new));
     let asked = MemberChange::from(request);
     let retirement = retirement_in(&asked);
     let result = match retirement {
@@ -119,7 +124,9 @@ pub(super) async fn post_members(
             .iter_mut()
             .for_each(|member| member.voter |= successor.is_some_and(|new| new.id == member.id));
     }
-    Ok(Json(members))
+    let places =
+        |members: &[MemberView]| Vec::from_iter(members.iter().map(|m| (m.id, m.address.clone(), m.voter)));
+    Ok(Changed(dry_run || places(&before) != places(&members), members))
 }
 
 async fn rehearse(
@@ -138,10 +145,10 @@ pub(super) async fn post_transfer(
     State(running): State<RunningNode>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
     Json(request): Json<TransferRequest>,
-) -> Result<Json<TransferResponse>, ApiError> {
+) -> Result<Changed<TransferResponse>, ApiError> {
     let is_member = |id: NodeId| running.node.status().members.iter().any(|known| known.member.id == id);
+    let before = running.node.status().leadership.leader;
     let leader = transfer(&running, &peer.to_string(), request.to).await;
-    Ok(Json(TransferResponse {
-        leader: leader.map_err(|error| error.not_found_unless(request.to.is_none_or(is_member)))?,
-    }))
+    let leader = leader.map_err(|error| error.not_found_unless(request.to.is_none_or(is_member)))?;
+    Ok(Changed(before != Some(leader), TransferResponse { leader }))
 }

@@ -13,6 +13,7 @@ pub(crate) mod authorize;
 pub(crate) mod backup;
 mod backup_schedule;
 mod browse;
+mod changed;
 mod clients;
 mod cluster;
 mod controller;

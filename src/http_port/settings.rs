@@ -1,6 +1,7 @@
 //! Shows the settings, and changes the access settings.
 
 use super::authorize::Operator;
+use super::changed::Changed;
 use super::error::ApiError;
 use crate::api::{AccessSetting, ClusterSetting, ConfigView, Freshness, NodeSetting, SettingsView};
 use crate::config::{self, parse_access};
@@ -49,11 +50,12 @@ pub(super) async fn set_access(
     State(running): State<RunningNode>,
     Extension(operator): Extension<Operator>,
     Json(setting): Json<AccessSetting>,
-) -> Result<Json<AccessSetting>, ApiError> {
+) -> Result<Changed<AccessSetting>, ApiError> {
     let (stored, change) = plan(&running, setting).await?;
     let deadline = Instant::now() + CHANGE_TIMEOUT;
-    running.commit(operator.0, change, deadline).await.map_err(|error| ApiError::of_write(&error))?;
-    Ok(Json(stored))
+    let done =
+        running.commit(operator.0, change, deadline).await.map_err(|error| ApiError::of_write(&error))?;
+    Ok(Changed::by(&done.outcome, stored))
 }
 
 /// Returns the setting as it would be stored, and the change that stores it.

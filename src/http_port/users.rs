@@ -2,6 +2,7 @@
 
 use super::authorize::Operator;
 use super::browse::ask_all;
+use super::changed::Changed;
 use super::error::ApiError;
 use super::lists::Lookup;
 use crate::api::{Freshness, IdentityView, MemberAnswer, UserChangeRequest, UserView};
@@ -31,7 +32,7 @@ pub(super) async fn list(
     Extension(caller): Extension<Credential>,
     Query(freshness): Query<Freshness>,
 ) -> Result<Json<Vec<UserView>>, ApiError> {
-    let Json(mut users) = views(&*freshness.table(&running).await?);
+    let mut users = views(&*freshness.table(&running).await?);
     let answers = ask_all(&running, &Lookup::SecretUses {}, &caller, Instant::now() + USES_TIMEOUT).await;
     let uses: Vec<BTreeMap<String, Vec<Option<u64>>>> =
         answers.into_iter().filter_map(|member| serde_json::from_value(member.answer?).ok()).collect();
@@ -59,7 +60,7 @@ pub(super) async fn identity(
     Json(IdentityView { user, role })
 }
 
-fn views(table: &RouteInfo) -> Json<Vec<UserView>> {
+fn views(table: &RouteInfo) -> Vec<UserView> {
     let views = table.users().map(|(key, user)| UserView {
         access_key: key.to_string(),
         role: user.role,
@@ -67,20 +68,20 @@ fn views(table: &RouteInfo) -> Json<Vec<UserView>> {
         secret_count: user.secrets.len(),
         last_used_unix_ms: Vec::new(),
     });
-    Json(views.collect())
+    views.collect()
 }
 
 pub(super) async fn change(
     State(running): State<RunningNode>,
     Extension(operator): Extension<Operator>,
     Json(request): Json<UserChangeRequest>,
-) -> Result<Json<Vec<UserView>>, ApiError> {
+) -> Result<Changed<Vec<UserView>>, ApiError> {
     let change = plan(&running, request).await?;
     let done = running.commit(operator.0, change.clone(), Instant::now() + CHANGE_TIMEOUT).await;
     let outcome = done.map_err(|error| ApiError::of_write(&error))?.outcome;
     let table = running.node.table();
     check_outcome(&change, &outcome, &table)?;
-    Ok(views(&table))
+    Ok(Changed::by(&outcome, views(&table)))
 }
 
 /// Fails if the tables have ignored a change. `table` is the state after it.

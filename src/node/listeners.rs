@@ -44,12 +44,13 @@ impl Listeners {
         })
     }
 
-    /// Checks that the addresses are this host's. It binds other ports for that, since a running node has these.
+    /// Checks that this process may bind the addresses. A running node has them, and the system checks last whether they are free.
     pub(crate) fn rehearse(addresses: [SocketAddr; 3]) -> Result<(), RunError> {
         [CLIENTS, PEERS, HTTP].into_iter().zip(addresses).try_for_each(|(users, address)| {
-            let mut any_port = address;
-            any_port.set_port(0);
-            Port::bind(any_port).map(drop).map_err(|error| refusal(users, address, &error))
+            match dual_stack::bind(address, |socket, address| socket.bind(address)) {
+                Err(error) if error.kind() != ErrorKind::AddrInUse => Err(refusal(users, address, &error)),
+                _ => Ok(()),
+            }
         })
     }
 

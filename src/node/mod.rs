@@ -14,6 +14,7 @@ mod listeners;
 pub(crate) mod logging;
 pub(crate) mod peer_queries;
 pub(crate) mod recent_log;
+pub(crate) mod replacing;
 mod running;
 pub(crate) mod status;
 

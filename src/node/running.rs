@@ -2,6 +2,7 @@
 
 use super::Advertised;
 use super::acknowledgments::{Acknowledgments, TroubledGroups};
+use super::replacing::Replacing;
 use crate::controller::Brokers;
 use crate::liveness::{GuardStatus, Liveness};
 use crate::namesrv::event_log::ConflictCounters;
@@ -72,7 +73,7 @@ pub struct NodeCounters {
     pub(crate) conflicts: Arc<ConflictCounters>,
 }
 
-/// What only reports read.
+/// What reports read.
 pub(crate) struct Reported {
     /// The most recent sample of free disk space.
     pub(crate) disk_free_bytes: watch::Receiver<Option<u64>>,
@@ -80,6 +81,7 @@ pub(crate) struct Reported {
     pub(crate) shown_settings: BTreeMap<&'static str, String>,
     pub(crate) scans: LastScans,
     pub(crate) lost_topics: Arc<LostTopicsMemory>,
+    pub(crate) replacing: Replacing,
 }
 
 impl RunningNode {
@@ -124,6 +126,13 @@ impl RunningNode {
     /// Returns all alerts of this node.
     pub(crate) fn alerts(&self) -> Vec<Alert> {
         let mut alerts = self.node.alerts();
+        if let Some(replacing) = self.reported.replacing.alert(|| self.node.status()) {
+            // Under the id that the node has chosen, that alert would advise the changes that it asks for itself.
+            if self.node.status().node_id >= raft::ID_STEP {
+                alerts.retain(|alert| AlertKey::decode(&alert.key) != AlertKey::Bootstrap);
+            }
+            alerts.push(replacing);
+        }
         alerts.extend(self.credentials.alerts());
         alerts.extend(guard_alert(self.liveness.totals().guard));
         alerts.extend(self.service.adoption().alert().map(|text| Alert::new(&AlertKey::Adoption, text)));

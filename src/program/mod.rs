@@ -130,7 +130,7 @@ pub fn main() -> ExitCode {
         Ok(runtime) => runtime,
         Err(why) => return report_failure(&Failure::refused(why)),
     };
-    let result = runtime.block_on(run(command));
+    let result = runtime.block_on(run(command)).inspect(|()| output::say_if_unchanged());
     // Blocking work that hangs (a resolver, a disk) must not keep the process alive.
     runtime.shutdown_background();
     let exit_code = result.map_or_else(|failure| report_failure(&failure), |()| ExitCode::SUCCESS);

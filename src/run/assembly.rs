@@ -12,6 +12,7 @@ use crate::limits::{BACKUPS_MAX, PROBED_BROKERS_MAX};
 use crate::liveness::{self, Liveness, ProbeOptions};
 use crate::namesrv::health::LastScans;
 use crate::namesrv::service::{Service, ServiceOptions};
+use crate::node::replacing::Replacing;
 use crate::node::{Reported, RunError, RunningNode, peer_queries};
 use crate::rocketmq_port::{ClientPort, Server};
 use crate::security::credentials::Credentials;
@@ -157,6 +158,7 @@ pub(crate) async fn assemble(
             shown_settings: config.shown_settings.clone(),
             scans: LastScans::default(),
             lost_topics: Arc::default(),
+            replacing: Replacing::new(!config.pod_name.is_empty() || config.has_replaced_a_voter),
         }),
         node,
     };

@@ -126,7 +126,7 @@ impl Launch {
         let as_client = async {
             let Ok(running) = running.await else { return Ok(()) };
             if let Some(replacement) = replacement {
-                replacement.finish(&running.node).await?;
+                replacement.finish(&running).await?;
             }
             if let Some(old_nameservers) = old_nameservers {
                 old_nameservers.adopt(&running).await;

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Broker, TEMPLATE_TOPIC } from './support/broker.js';
-import { firstCells, follow, health, inspect, intercept, item, open, page, row, text, until } from './support/browser.js';
+import { firstCells, focused, follow, health, inspect, intercept, item, open, page, row, text, until } from './support/browser.js';
 import { MARKUP, origin, write } from './support/cluster.js';
 
 const TOPICS = { orders: 8, payments: 4 };
@@ -55,6 +55,28 @@ test('the topics that lost their last route are counted, listed and found', asyn
   await row(/^down-22 broker-d$/);
   await broker.register();
   await health(/^Healthy$/);
+});
+
+test('a lost broker says how many topics have lost its queues', async (t) => {
+  const topics = (count) => Object.fromEntries(Array.from({ length: count }, (_, index) => [`shared-${index}`, 4]));
+  const broker = await Broker.start(t, { name: 'broker-d', topics: { ...topics(105), [TEMPLATE_TOPIC]: 8 } });
+  await Broker.start(t, { name: 'broker-e', topics: { ...topics(100), [TEMPLATE_TOPIC]: 8 } });
+  await open('broker?name=broker-d');
+  await row(/^master ok/);
+  broker.die();
+  await text('5 topics without a route');
+  await text("100 topics lost this broker's queues");
+  await text('0, and 105 before it was lost');
+});
+
+test("the focus stays on a broker's link when the rows move", async (t) => {
+  await Broker.start(t, { name: 'zz-last', topics: TOPICS });
+  await open('brokers');
+  await page.getByRole('link', { name: 'play-broker-1' }).focus();
+  await write('brokers', 'drain', 'zz-last', '--force');
+  t.after(() => write('brokers', 'undrain', 'zz-last'));
+  await until(async () => (await firstCells())[0], 'zz-last');
+  assert.equal(await focused(), 'play-broker-1');
 });
 
 test('a route shows its order entry, and says if that makes sends fail', async (t) => {

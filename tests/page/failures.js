@@ -32,6 +32,22 @@ test('clicks do not put off the warning about a frozen node', async (t) => {
   await health(/^Healthy$/);
 });
 
+test('clicks do not blame this node for another that is frozen', async (t) => {
+  const pid = Number(readFileSync(`${DIR}/3.pid`));
+  await write('transfer', '--to', '1');
+  await open('members');
+  await health(/^Healthy$/);
+  process.kill(pid, 'SIGSTOP');
+  t.after(() => process.kill(pid, 'SIGCONT'));
+  let clicks = 0;
+  await retry(async () => {
+    await tab(clicks++ % 2 ? 'Members' : 'KV');
+    assert.match(await page.locator('#health').textContent(), /Degraded: node.* 3/);
+  });
+  process.kill(pid, 'SIGCONT');
+  await health(/^Healthy$/);
+});
+
 test('a dead node is an alert', async () => {
   await open('nodes');
   await nodes('kill', '3');
@@ -56,6 +72,8 @@ test('without a majority the page says so, and without its node it keeps what it
   process.kill(Number(readFileSync(`${DIR}/2.pid`)), 'SIGKILL');
   await open('nodes');
   await health('No leader');
+  await page.locator('#view code').getByText('raft-namesrv docs lost-quorum').waitFor();
+  assert.doesNotMatch(await page.locator('#view').textContent(), /`/);
   await inspect('no-leader');
   await t.test('the controller is unavailable, and the other tabs still have data', async () => {
     await page.reload();

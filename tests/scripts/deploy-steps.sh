@@ -52,6 +52,20 @@ survives_a_kill() {
   as_operator a.example "$(step_commands 'Check the cluster' 1 2 3 | sed '/route play-topic-0$/s/.*/for _ in {1..60}; do & \&\& break; sleep 1; done/')"
 }
 
+# replacement_commands LINES: those of docs/runbooks/members.md for systemd.
+replacement_commands() { sed -n '/^#### Under systemd/,/^### /s/^\$ //p' "$repository/docs/runbooks/members.md" | sed -n "$1p"; }
+
+replace_under_systemd() {
+  as_operator c.example "echo $(as_operator a.example 'cat token') >token
+    sudo systemctl stop raft-namesrv
+    sudo rm -r /var/lib/raft-namesrv
+    $(replacement_commands 1,4)
+    raft-namesrv status --wait 60s --nodes-only --addr a.example:9876
+    $(replacement_commands 5)
+    sudo systemctl restart raft-namesrv
+    raft-namesrv status --wait 60s --nodes-only --addr a.example:9876"
+}
+
 check_deploy_steps() {
   local section='Start a cluster'
   check 'three machines get the tarball' prepare_machines
@@ -64,5 +78,6 @@ check_deploy_steps() {
   go_on
   check '  a backup is taken' as_operator a.example "$(step_commands "$section" 6 7)"
   check '  and more are scheduled' enable_backups
+  check '  a node that has lost its data replaces itself' prints ' 103 +(voter|leader) ' replace_under_systemd
   check '  the cluster survives a killed node' survives_a_kill
 }

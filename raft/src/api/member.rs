@@ -8,6 +8,9 @@ use storage::limits::NAME_BYTES_MAX;
 /// directory.
 pub type NodeId = u64;
 
+/// A node that replaces itself adds a multiple of this to the id in its member list.
+pub const ID_STEP: NodeId = 100;
+
 /// A member's ID and peer address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Member {

@@ -12,7 +12,7 @@ mod status;
 
 pub use alert::{Alert, AlertCode, AlertKey, AlertSubject, ClusterKey};
 pub use directory::Directory;
-pub use member::{Member, MemberChange, NodeId, check_address, check_peer_address};
+pub use member::{ID_STEP, Member, MemberChange, NodeId, check_address, check_peer_address};
 pub use messages::{CONCURRENT_CHANNEL, MessageError, PeerMessages};
 pub use metrics::Metrics;
 pub use options::{OpenError, Options, PeerCredentials, PeerTls, SnapshotPolicy, Timing, Upgrade};

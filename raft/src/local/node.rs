@@ -1,7 +1,7 @@
 //! This node's identity, storage, lifecycle and disk state.
 
 use super::{AgreedClock, Alerts, Incarnation, Incarnations, LeaderChanges, MemberView, VoteLatency};
-use crate::api::{AlertKey, Directory, Member, Metrics, NodeId, Options, check_peer_address};
+use crate::api::{AlertKey, Directory, ID_STEP, Member, Metrics, NodeId, Options, check_peer_address};
 use crate::util::{Lookups, Supervisor, WarnLimits, blocking};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
@@ -151,8 +151,13 @@ impl LocalNode {
 
     /// Returns a node's addresses: the one in this node's options first, then the one in the membership.
     pub(crate) fn addresses(&self, id: NodeId) -> Vec<String> {
-        let configured = self.options.members.iter().find(|m| m.id == id).map(|m| m.address.clone());
-        let replicated = self.members.load().contact(id).map(|contact| contact.address.clone());
+        let members = self.members.load();
+        let listed = |id| self.options.members.iter().find(|m| m.id == id);
+        // A list keeps the first id of a node that has replaced itself.
+        let as_successor = || listed(id % ID_STEP).filter(|first| members.contact(first.id).is_none());
+        let configured =
+            listed(id).or_else(|| members.contact(id).and(as_successor())).map(|m| m.address.clone());
+        let replicated = members.contact(id).map(|contact| contact.address.clone());
         let mut addresses: Vec<String> = configured.into_iter().chain(replicated).collect();
         addresses.dedup();
         addresses
@@ -166,7 +171,11 @@ impl LocalNode {
         // The options may still list a node whose replacement has taken over its address.
         let is_replaced = |listed: &Member| {
             members.contact(listed.id).is_none()
-                && members.effective.nodes.values().any(|contact| contact.address == listed.address)
+                && members
+                    .effective
+                    .nodes
+                    .iter()
+                    .any(|(id, contact)| contact.address == listed.address || id % ID_STEP == listed.id)
         };
         let mut all: Vec<Member> = self
             .options

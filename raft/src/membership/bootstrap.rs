@@ -61,6 +61,13 @@ struct PeerInfo {
     info: BootstrapInfo,
 }
 
+/// Why a node has not replied to a bootstrap request.
+enum NoInfo {
+    /// Its cluster has removed a member with this node's ID.
+    SpentId,
+    Failed(String),
+}
+
 impl Bootstrap {
     pub(crate) fn new(
         local: Arc<LocalNode>,
@@ -120,19 +127,19 @@ impl Bootstrap {
             sleep(LISTEN_FIRST).await;
         }
         let mut obstacle_since = None;
-        while !self.monitor.is_initialized() {
-            if !is_listed {
-                self.local.alerts.raise(
-                    AlertKey::Bootstrap,
-                    format!("node {me} is waiting for a cluster: {}", how_to_join(&self.local)),
-                );
+        let show_no_obstacle = || match is_listed {
+            true => self.local.alerts.clear(&AlertKey::Bootstrap),
+            false => {
+                let text = format!("node {me} is waiting for a cluster: {}", how_to_join(&self.local));
+                self.local.alerts.raise(AlertKey::Bootstrap, text);
             }
+        };
+        show_no_obstacle();
+        while !self.monitor.is_initialized() {
             match self.round().await {
                 Ok(None) => {
                     obstacle_since = None;
-                    if is_listed {
-                        self.local.alerts.clear(&AlertKey::Bootstrap);
-                    }
+                    show_no_obstacle();
                 }
                 // The cluster already exists, and the other alert has the instructions.
                 _ if self.local.alerts.is_raised(&AlertKey::OwnDirectory) => {
@@ -162,6 +169,9 @@ impl Bootstrap {
         let me = self.local.id();
         // Ask even if the replies are not needed: the handshakes raise alerts about misconfiguration.
         let answers = self.ask_all().await;
+        if answers.iter().any(|(_, answer)| matches!(answer, Err(NoInfo::SpentId))) {
+            return Err(spent_id(&self.local));
+        }
         if !mine.members.iter().any(|(id, _)| *id == me) {
             return Ok(None);
         }
@@ -173,7 +183,8 @@ impl Bootstrap {
                     let directory_id = check_agreement(&mine, &answer, &self.local)?;
                     members.insert(member.id, Contact { address: member.address, directory_id });
                 }
-                Err(reason) => missing.push(format!(
+                Err(NoInfo::SpentId) => {}
+                Err(NoInfo::Failed(reason)) => missing.push(format!(
                     "node {} at {}",
                     member.id,
                     prefix_with_address(&member.address, &reason)
@@ -215,7 +226,7 @@ impl Bootstrap {
         ))
     }
 
-    async fn ask_all(&self) -> Vec<(Member, Result<PeerInfo, String>)> {
+    async fn ask_all(&self) -> Vec<(Member, Result<PeerInfo, NoInfo>)> {
         let me = self.local.id();
         let listed = self.local.options.members.iter().filter(|m| m.id != me).cloned();
         join_all(listed.map(|member| async move {
@@ -225,16 +236,17 @@ impl Bootstrap {
         .await
     }
 
-    async fn ask(&self, member: &Member) -> Result<PeerInfo, String> {
+    async fn ask(&self, member: &Member) -> Result<PeerInfo, NoInfo> {
         let peer = self.peers.peer(member.id);
         let limit = Limit::Deadline(Instant::now() + REPLY_TIMEOUT);
         match peer.call(ChannelKind::Call, &Request::BootstrapInfo, limit).await {
             Ok(Reply::BootstrapInfo(info)) => match peer.info() {
                 Some(node) => Ok(PeerInfo { member: member.clone(), directory_id: node.directory_id, info }),
-                None => Err("the connection broke".into()),
+                None => Err(NoInfo::Failed("the connection broke".into())),
             },
-            Ok(_) => Err("unexpected reply".into()),
-            Err(e) => Err(e.to_string()),
+            Ok(Reply::Refused(_)) => Err(NoInfo::SpentId),
+            Ok(_) => Err(NoInfo::Failed("unexpected reply".into())),
+            Err(e) => Err(NoInfo::Failed(e.to_string())),
         }
     }
 
@@ -330,6 +342,16 @@ fn how_to_join(local: &LocalNode) -> String {
     format!(
         "on a member run `raft-namesrv members add {member}` and then `raft-namesrv members promote \
          {me}`; or, if it replaces a node that is gone, `raft-namesrv members replace OLD_ID {member}`"
+    )
+}
+
+fn spent_id(local: &LocalNode) -> String {
+    format!(
+        "the cluster has removed a member with the ID {}, which can never be used again. Restart this node with an unused \
+         `--node-id NEW_ID`, also in its own entry of --members, and run `raft-namesrv members add {} --promote`. If it had \
+         replaced itself before and has lost its data again, restart it with replaceLostData=true instead",
+        local.id(),
+        member_argument("NEW_ID", &local.address_to_show())
     )
 }
 

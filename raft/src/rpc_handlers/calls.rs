@@ -43,6 +43,9 @@ impl CallRpc {
     /// Handles one call. Requests are never forwarded twice: a follower replies that it is not the leader.
     pub(crate) async fn handle(&self, caller: &Caller, request: Request) -> Reply {
         if matches!(request, Request::BootstrapInfo) {
+            if caller.info.cluster_id.is_none() && self.local.members.is_former(caller.info.node_id) {
+                return Reply::Refused("this ID is spent".to_owned());
+            }
             return Reply::BootstrapInfo(self.bootstrap.info());
         }
         let from = &caller.info;

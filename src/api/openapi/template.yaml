@@ -149,7 +149,7 @@ paths:
       tags: [users]
       summary: Change `aclMode`, `aclOpenReads` or `writeNetworks` for the whole cluster
       responses:
-        "200": {description: The setting as it is stored}
+        "200": {description: The setting as it is stored, headers: &changed {x-changed: {$ref: "#/components/headers/Changed"}}}
         "409": {$ref: "#/components/responses/Failed"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -330,7 +330,7 @@ paths:
       tags: [operations]
       summary: Change the members. Responds once the change is complete, or after 110 s.
       responses:
-        "200": {description: The members}
+        "200": {description: The members, headers: *changed}
         "409": {$ref: "#/components/responses/Failed"}
 
   /api/v1/transfer:
@@ -339,7 +339,7 @@ paths:
       tags: [operations]
       summary: Transfer leadership
       responses:
-        "200": {description: Leadership has moved}
+        "200": {description: Leadership has moved, headers: *changed}
         "409": {$ref: "#/components/responses/Failed"}
 
   /api/v1/drain:
@@ -348,14 +348,14 @@ paths:
       tags: [operations]
       summary: Drain this node. Responds once leadership has moved and the clients have left.
       responses:
-        "200": {description: "The node's status"}
+        "200": {description: "The node's status", headers: *changed}
         "409": {$ref: "#/components/responses/Failed"}
     delete:
       operationId: undrainNode
       tags: [operations]
       summary: Let this node accept clients again
       responses:
-        "200": {description: "The node's status"}
+        "200": {description: "The node's status", headers: *changed}
 
   /api/v1/alerts:
     post:
@@ -363,7 +363,7 @@ paths:
       tags: [operations]
       summary: Acknowledge an alert on all nodes, or withdraw the acknowledgment
       responses:
-        "200": {description: The request}
+        "200": {description: The request, headers: *changed}
         "409": {$ref: "#/components/responses/Failed"}
 
   /api/v1/controller:
@@ -382,7 +382,7 @@ paths:
       tags: [controller]
       summary: Switch a group over to another replica
       responses: &groupChange
-        "200": {description: What changed}
+        "200": {description: What changed, headers: *changed}
         "409": {$ref: "#/components/responses/Failed"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -399,7 +399,7 @@ paths:
       tags: [controller]
       summary: Pause elections, exclude a replica from them, or prepare one to stop
       responses:
-        "200": {description: What changed}
+        "200": {description: What changed, headers: *changed}
         "409": {$ref: "#/components/responses/Failed"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -416,7 +416,7 @@ paths:
       tags: [users]
       summary: Add, replace or delete a user, rotate its secret, or change its role
       responses:
-        "200": {description: All users, headers: *stale}
+        "200": {description: All users, headers: {x-stale: {$ref: "#/components/headers/Stale"}, x-changed: {$ref: "#/components/headers/Changed"}}}
         "409": {$ref: "#/components/responses/Failed"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -426,7 +426,7 @@ paths:
       tags: [users]
       summary: Whom a change of a user or an access setting would lock out; it changes nothing
       responses:
-        "200": {description: One page}
+        "200": {description: One page, headers: *changed}
         "409": {$ref: "#/components/responses/Failed"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
@@ -482,6 +482,9 @@ components:
     Stale:
       description: Present if the node may lack acknowledged writes
       schema: {type: string, const: "true"}
+    Changed:
+      description: Whether the request has changed anything, or without a dry run would have
+      schema: {type: string, enum: ["true", "false"]}
     ErrorCode:
       description: >-
         Present on some errors. After `outcome-unknown`, the change may have been applied or may still be. After

@@ -15,7 +15,7 @@ const LISTED_MAX: usize = 10;
 
 pub(super) enum BrokerHealth {
     /// Has only the marked broker names.
-    Known(FleetView),
+    Known(Box<FleetView>),
     /// Holds the reason.
     Unknown(String),
 }
@@ -27,7 +27,7 @@ impl BrokerHealth {
         for http in nodes {
             let request = routes::FLEET.request(&(FleetQuery::MARKED, Freshness::default()));
             let why = match http::api_at(http, &request, target.timeout()).await {
-                Ok(fleet) => return Self::Known(fleet),
+                Ok(fleet) => return Self::Known(Box::new(fleet)),
                 Err(failure) => failure.message,
             };
             reason.get_or_insert(why);

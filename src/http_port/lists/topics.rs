@@ -72,15 +72,15 @@ pub(super) fn list(table: &RouteInfo, query: &TopicsQuery) -> Page<TopicSummary>
 }
 
 fn item(table: &RouteInfo, topic: TopicRow<'_>) -> TopicSummary {
+    const NAMES_MAX: usize = 8;
+    let open = || routed_queues(table, topic.name).filter(|(_, _, is_open)| *is_open);
     TopicSummary {
         name: topic.name.clone(),
         broker_names: topic.ids.len(),
         read_queues: TopicColumn::ReadQueues.value(table, topic),
         write_queues: TopicColumn::WriteQueues.value(table, topic),
-        open_write_queues: routed_queues(table, topic.name)
-            .filter(|(_, _, is_open)| *is_open)
-            .map(|(_, queues, _)| i64::from(queues.write))
-            .sum(),
+        open_write_queues: open().map(|(_, queues, _)| i64::from(queues.write)).sum(),
+        first_writable_on: open().take(NAMES_MAX).map(|(broker, ..)| broker.clone()).collect(),
         route_digest: format!("{:016x}", XxHash3_64::oneshot(&route_body(table, topic.name))),
         writable: is_writable(table, topic),
         class: TopicClass::of(table, topic.name),

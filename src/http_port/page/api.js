@@ -3,9 +3,9 @@
 /** @import { Context, Parameters, Responses } from './types.js' */
 import { queryString } from './place.js';
 
-export const TIMEOUT_MS = 10000;
+const TIMEOUT_MS = 10000;
 const KEPT_RESPONSES_MAX = 200;
-export const NOT_RESPONDING = 'this node is not responding';
+const NOT_RESPONDING = 'this node is not responding';
 
 let token = '';
 

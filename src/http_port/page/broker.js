@@ -4,13 +4,15 @@
 import { mappedAddress } from './address-views.js';
 import { optional } from './api.js';
 import { controlledGroup } from './controller.js';
-import { block, code, element, figures, heading, notice, paragraph, quiet, whole } from './dom.js';
-import { distinct, duration, number, role, time } from './format.js';
+import { block, code, element, figures, heading, message, notice, paragraph, quiet, whole } from './dom.js';
+import { counted, distinct, duration, number, role, time } from './format.js';
 import { bySeverity, markBadges, urgency } from './marks.js';
 import { link } from './place.js';
 import { sortedTable } from './table.js';
 import { fetchHistory, subjectHistory } from './timeline.js';
 import { lostNotice, unlistedNotices } from './verdict.js';
+
+/** @typedef {Responses['fleet']['lostTopics']} Lost */
 
 /** @type {TableOptions<GroupMember>} */
 const PROCESSES = {
@@ -48,17 +50,27 @@ const drainDetails = ({ drainedBy, drainedUnixMs, drainReason }) => [
 
 /** @type {(group: Group) => Content} */
 const markNotices = (group) => bySeverity(group.marks).map(({ id, level, text, meaning }) =>
-  notice(level, element('strong', { class: 'sentence' }, `${text}.`), ' ', meaning, id === 'drained' && drainDetails(group),
+  notice(level, element('strong', { class: 'sentence' }, `${text}.`), ' ', message(meaning), id === 'drained' && drainDetails(group),
     id === 'conflict' && group.conflict && ` ${group.conflict}.`,
     id === 'refused' && group.refused?.map(({ address, reason }) => ` ${distinct(address)}: ${reason.replace(/\.$/, '')}.`),
     id.endsWith('lost') && group.lost?.map(({ id, address }) => ` The ${role(id)} was at ${distinct(address)}.`)));
 
-/** @type {(place: Place, group: Group) => Content} */
-const registration = (place, group) => [
+/** @type {(lost: Lost | undefined) => Content} */
+const thinnedNotice = (lost) => Boolean(lost?.withFewerQueues) && notice('warn',
+  `${counted(lost?.withFewerQueues ?? 0, 'topic')} lost this broker's queues, and kept those of others. Its messages cannot be read until it returns.`);
+
+/** @type {(group: Group, lost: Lost | undefined) => Content} */
+function topicCount({ broker, topics }, lost) {
+  if (topics > 0) return link('topics', { broker }, number(topics));
+  return lost?.withFewerQueues == null ? 0 : `0, and ${number(lost.count + lost.withFewerQueues)} before it was lost`;
+}
+
+/** @type {(place: Place, group: Group, lost: Lost | undefined) => Content} */
+const registration = (place, group, lost) => [
   markNotices(group),
   figures({
     Cluster: group.cluster,
-    Topics: group.topics > 0 ? link('topics', { broker: group.broker }, number(group.topics)) : 0,
+    Topics: topicCount(group, lost),
   }),
   heading('Processes'),
   group.members.length > 0 ? sortedTable(place, group.members, PROCESSES) : quiet('None is registered.'),
@@ -91,10 +103,11 @@ export async function brokerView(context) {
     fetchHistory(context, name),
   ]);
   const [group] = fleet.groups;
+  const lost = history instanceof Error ? undefined : history.lostTopics;
   return [
-    block(!(history instanceof Error) && lostNotice(history.lostTopics, name)),
+    block(lostNotice(lost, name), thinnedNotice(lost)),
     unlistedNotices(fleet.unlisted),
-    block(group ? registration(context, group) : paragraph('No broker with this name is registered.')),
+    block(group ? registration(context, group, lost) : paragraph('No broker with this name is registered.')),
     block(controllerState(name, controller)),
     block(group && mappings(context, group, views)),
     // The marks are at the top, so the records do not repeat them.

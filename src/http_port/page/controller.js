@@ -1,7 +1,7 @@
 // The groups whose masters the controller elects.
 
 /** @import { Column, Content, Context, ControlledGroup, Replica } from './types.js' */
-import { badge, block, code, element, heading, joined, paragraph, quiet, whole } from './dom.js';
+import { badge, block, code, element, heading, joined, message, paragraph, quiet, whole } from './dom.js';
 import { bytes, distinct, number } from './format.js';
 import { markedBrokerLink, marksIn } from './marks.js';
 import { matching, sortedTable } from './table.js';
@@ -32,7 +32,7 @@ const isSingleCopy = (group) => group.syncStateSet.length === 1 && group.replica
 
 /** @type {(group: ControlledGroup) => Content} */
 function groupState(group) {
-  if (group.problem) return [badge('bad', group.problem.code.replaceAll('-', ' ')), quiet(group.problem.text)];
+  if (group.problem) return [badge('bad', group.problem.code.replaceAll('-', ' ')), quiet(message(group.problem.text))];
   return isSingleCopy(group) ? badge('warn', 'single copy') : badge('good', 'ok');
 }
 

@@ -45,6 +45,20 @@ export function update(parent, ...children) {
   while (parent.childNodes.length > wanted.length) parent.lastChild?.remove();
 }
 
+/**
+ * Like `update`, for content whose rows can move. Elements are reused by position, so a focused link may become another.
+ * @type {(parent: Element, content: Content) => void}
+ */
+export function updateKeepingFocus(parent, content) {
+  const link = document.activeElement instanceof HTMLAnchorElement && parent.contains(document.activeElement) && document.activeElement;
+  const [href, text] = link ? [link.href, link.text] : [];
+  update(parent, content);
+  if (!link || (link.isConnected && (link.href === href || link.text === text))) return;
+  const moved = [...parent.querySelectorAll('a')].find((other) => other.href === href && other.text === text);
+  if (moved) moved.focus({ preventScroll: true });
+  else link.blur();
+}
+
 /** @type {(old: Element, next: Element) => void} */
 function patch(old, next) {
   for (const name of old.getAttributeNames()) {
@@ -73,6 +87,12 @@ export const quiet = (...text) => element('div', { class: 'quiet' }, text);
 
 /** @type {(text: string) => Element} */
 export const code = (text) => element('code', {}, text);
+
+/**
+ * Shows a message of the node, which puts commands in backticks.
+ * @type {(text: string) => Content}
+ */
+export const message = (text) => text.split(/`([^`]+)`/).map((part, index) => (index % 2 ? code(part) : part));
 
 /**
  * Keeps a short text on one line. A long one, such as the name of a pod, must wrap to fit.

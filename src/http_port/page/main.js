@@ -1,9 +1,9 @@
 // Shows the view that the URL names, and keeps it current.
 
 /** @import { Cluster, Content, Context, Identity, Place, Status } from './types.js' */
-import { NOT_RESPONDING, TIMEOUT_MS, forgetResponses, hasToken, jsonApi, keptApi, needsToken, optional, useToken } from './api.js';
+import { forgetResponses, hasToken, jsonApi, keptApi, needsToken, optional, useToken } from './api.js';
 import { forgetClients } from './clients.js';
-import { badge, notice, paragraph, update } from './dom.js';
+import { badge, message, notice, paragraph, update, updateKeepingFocus } from './dom.js';
 import { time } from './format.js';
 import { hasLegend, learnLegend } from './marks.js';
 import { otherPages } from './other-pages.js';
@@ -27,12 +27,13 @@ const token = /** @type {HTMLInputElement} */ (part('token'));
 /** @type {ReturnType<typeof setTimeout> | undefined} */
 let timer;
 let loading = new AbortController();
+let asking = new AbortController();
 /** @type {{ cluster: Cluster, status: Status } | undefined} */
 let lastAnswer;
 /** @type {Error | undefined} Set while the node does not even answer the header's requests. */
 let outage;
-/** @type {ReturnType<typeof setTimeout> | undefined} Outlives canceled requests, so that clicks cannot put off the warning. */
-let silence;
+/** @type {ReturnType<typeof askForHeader> | undefined} The requests that are under way. */
+let asked;
 /** Whether the user has opened the form, which then stays until a token works. */
 let isSigningIn = false;
 
@@ -55,12 +56,12 @@ function showView(content, unixMs, error) {
   const status = lastAnswer?.status;
   const mayBeStale = !outage && status && (!status.ready || status.leader == null);
   const links = outage && ((lastAnswer && otherPages(lastAnswer.cluster, lastAnswer.status.nodeId)) || ' Try another node.');
-  update(part('view'), content);
+  updateKeepingFocus(part('view'), content);
   part('view').classList.toggle('outdated', Boolean(error));
   update(part('problem'),
     mayBeStale && notice('warn',
       `Node ${status.nodeId} serves this page, and its data may be stale. `, status.ready ? 'It has no leader.' : 'It is not ready.'),
-    error && notice('bad', `This data is ${unixMs ? 'out of date' : 'unavailable'}: ${error.message}.`,
+    error && notice('bad', `This data is ${unixMs ? 'out of date' : 'unavailable'}: `, message(error.message), '.',
       unixMs && [' Last updated ', time(unixMs), '.'], links));
   if (unixMs) restorePosition();
   update(part('updated'), 'Read only.', status && unixMs && [` From node ${status.nodeId} at `, time(unixMs), '.']);
@@ -119,6 +120,9 @@ function changeToken(entered) {
   useToken(entered);
   forgetResponses();
   forgetClients();
+  asking.abort();
+  asking = new AbortController();
+  asked = undefined;
   token.value = '';
   showAccount(null);
 }
@@ -146,35 +150,40 @@ function askForToken() {
   if (takesFocus) token.focus();
 }
 
+/** Clicks do not cancel these requests. A slow answer would never arrive, and a missing one never be noticed. */
+function askForHeader() {
+  const api = jsonApi(asking.signal);
+  const [cluster, fleet] = [api('cluster'), api('fleet', MARKED)];
+  const marked = fleet.then(learnLegend).catch(() => null);
+  const identity = hasToken() ? api('identity').catch(() => null) : Promise.resolve(null);
+  const header = optional(Promise.all([cluster, marked, api('status'), identity]));
+  return { cluster, fleet, marked, identity, header };
+}
+
 async function refresh({ announce = false } = {}) {
   cancel();
   const { signal } = (loading = new AbortController());
-  silence ??= setTimeout(showOutage, TIMEOUT_MS, new Error(NOT_RESPONDING));
-  const api = jsonApi(signal);
-  const marked = api('fleet', MARKED);
+  const own = (asked ??= askForHeader());
+  const { header } = own;
+  header.then(() => asked === own && (asked = undefined));
   const context = {
     ...place(),
-    api,
-    cluster: api('cluster'),
-    marked: marked.then(learnLegend).catch(() => null),
-    identity: hasToken() ? api('identity').catch(() => null) : Promise.resolve(null),
+    api: jsonApi(signal),
+    cluster: own.cluster,
+    marked: own.marked,
+    identity: own.identity,
     // Every view samples, so that the charts have no gaps when the user returns to them.
     sampled: sample(signal),
     isOutdated: false,
   };
   // The header neither waits for the view nor fails with it.
   const shown = optional(Promise.resolve(hasLegend() || context.marked).then(() => views[context.view].show(context)));
-  const header = optional(Promise.all([context.cluster, context.marked, api('status'), context.identity]));
   // A node that hangs would leave the wrong view until the timeout.
   if (outage) await showOutdated(outage);
   try {
     const answers = await header;
-    if (!signal.aborted) {
-      clearTimeout(silence);
-      silence = undefined;
-    }
     if (answers instanceof Error) throw answers;
-    await marked.catch((error) => needsToken(error) && Promise.reject(error));
+    await own.fleet.catch((error) => needsToken(error) && Promise.reject(error));
     if (signal.aborted) return;
     const [cluster, fleet, status, identity] = answers;
     showAccount(identity);

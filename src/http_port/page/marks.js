@@ -1,6 +1,6 @@
 // The marks of broker names. The node serves their severity and wording.
 
-/** @import { Content, Fleet, Mark } from './types.js' */
+/** @import { Content, Fleet, GroupMember, Mark } from './types.js' */
 import { badge, joined } from './dom.js';
 import { distinct } from './format.js';
 import { link } from './place.js';
@@ -39,6 +39,18 @@ export const markBadges = (ids) => joined(bySeverity(ids).map(({ level, text }) 
 export function marksIn(fleet) {
   const marks = new Map(fleet?.groups.map((group) => [group.broker, group.marks]));
   return (broker) => marks.get(broker) ?? [];
+}
+
+/** With these marks, a process stays in the routes although it may take no messages. */
+const SILENT = ['frozen', 'held', 'overdue', 'unheard'];
+
+/**
+ * Returns the broker names whose master may not answer.
+ * @type {(fleet: Fleet | null) => Set<string>}
+ */
+export function silentMasters(fleet) {
+  const isSilent = (/** @type {GroupMember} */ { id, marks }) => id === 0 && marks.some((mark) => SILENT.includes(mark));
+  return new Set(fleet?.groups.filter(({ members }) => members.some(isSilent)).map(({ broker }) => broker));
 }
 
 /** @type {(name: string) => Element} */

@@ -3,7 +3,7 @@
 /** @import { Alert, Cluster, ClusterNode, Column, Content, Context, Member, Status, TableOptions } from './types.js' */
 import { optional } from './api.js';
 import { trafficCharts } from './charts.js';
-import { badge, block, code, element, figures, heading, notice, paragraph, quiet, whole } from './dom.js';
+import { badge, block, code, element, figures, heading, message, notice, paragraph, quiet, whole } from './dom.js';
 import { bytes, duration, number } from './format.js';
 import { link } from './place.js';
 import { sortedTable } from './table.js';
@@ -28,7 +28,7 @@ function bestStatus(cluster) {
 function nodeState({ status, error }) {
   if (!status) return { rank: 0, content: [badge('bad', 'unreachable'), quiet(error)] };
   if (status.drained) return { rank: 3, content: badge('warn', 'drained') };
-  if (!status.ready) return { rank: 1, content: [badge('bad', 'not ready'), quiet(status.notReadyBecause)] };
+  if (!status.ready) return { rank: 1, content: [badge('bad', 'not ready'), quiet(message(status.notReadyBecause))] };
   return status.stale ? { rank: 2, content: badge('warn', 'stale') } : { rank: 4, content: badge('good', 'ready') };
 }
 
@@ -64,7 +64,7 @@ const NODES = {
 export function alertNotice({ key, text, acknowledgedForSeconds: seconds }, ...more) {
   const level = key === 'no-quorum' ? 'bad' : 'warn';
   return notice(seconds == null ? level : 'info',
-    element('strong', {}, `Alert ${key}: `), text, seconds != null && [' (acknowledged for ', duration(seconds * 1000), ')'],
+    element('strong', {}, `Alert ${key}: `), message(text), seconds != null && [' (acknowledged for ', duration(seconds * 1000), ')'],
     more);
 }
 

@@ -6,7 +6,7 @@ import { topicClients } from './clients.js';
 import { agreement, named, notCompared, variants } from './compare.js';
 import { badge, block, code, element, heading, joined, notice, paragraph, quiet, whole } from './dom.js';
 import { counted, distinct, firstOf, number, role } from './format.js';
-import { brokerLink, markBadges, markedBrokerLink, marksIn, urgency } from './marks.js';
+import { brokerLink, markBadges, markedBrokerLink, marksIn, silentMasters, urgency } from './marks.js';
 import { matching, sortedTable } from './table.js';
 import { fetchHistory, subjectHistory } from './timeline.js';
 import { unlistedNotices } from './verdict.js';
@@ -16,7 +16,7 @@ const LISTED_NAMES_MAX = 5;
 
 /** @typedef {Partial<RouteBroker> & Pick<RouteBroker, 'brokerAddrs'> & RouteQueues} Registered */
 /** @typedef {Registered & { acceptsWrites: boolean }} Row */
-/** @typedef {Row & { marks: string[], differs: boolean, isUnlisted: boolean, isHealthKnown: boolean }} MarkedRow */
+/** @typedef {Row & { marks: string[], differs: boolean, isUnlisted: boolean, isHealthKnown: boolean, isSilent: boolean }} MarkedRow */
 
 /** @type {(route: Route) => Registered[]} */
 function rowsOf(route) {
@@ -62,9 +62,14 @@ const COLUMNS = [
 function writability(rows, writable) {
   const accepting = rows.filter((row) => row.acceptsWrites);
   const alone = accepting.filter((row) => row.marks.includes('single-copy')).length;
+  const silent = accepting.filter((row) => row.isSilent).length;
+  if (writable && silent === accepting.length && silent > 0) {
+    return notice('bad', element('strong', {}, 'Sends may fail: '), 'no master that producers are sent to is known to answer.');
+  }
   if (writable) {
     return paragraph(
       `Producers can send to ${number(accepting.length)} of ${counted(rows.length, 'broker name')}.`,
+      silent > 0 && ` Sends may fail at ${number(silent)} whose master is not known to answer.`,
       alone > 0 && ` Sends may be refused by ${number(alone)} with one copy left.`);
   }
   return notice('bad', element('strong', {}, 'Not writable: '), 'producers have no queue to send to.');
@@ -113,7 +118,7 @@ export async function routeView(context) {
   const unlisted = hosts instanceof Error ? [] : hosts.unlisted ?? [];
   const groups = variants(replies, (answer) => JSON.stringify(answer.route));
   const rowSets = groups.map(([{ answer }]) => new Set(rowsOf(answer.route).map((row) => JSON.stringify(row))));
-  const marksOf = marksIn(fleet);
+  const [marksOf, silent] = [marksIn(fleet), silentMasters(fleet)];
   /** @type {(row: Registered) => Omit<MarkedRow, 'acceptsWrites'>} */
   const mark = (row) => ({
     ...row,
@@ -121,6 +126,7 @@ export async function routeView(context) {
     marks: [...new Set([...marksOf(row.brokerName), ...(hasMaster(row) ? [] : ['no-master'])])],
     differs: !rowSets.every((rows) => rows.has(JSON.stringify(row))),
     isUnlisted: hasMaster(row) && unlisted.some(({ broker }) => broker === row.brokerName),
+    isSilent: silent.has(row.brokerName),
     isHealthKnown: fleet !== null && !(hosts instanceof Error),
   });
   return [

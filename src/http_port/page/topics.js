@@ -6,13 +6,13 @@ import { optional } from './api.js';
 import { agreement, answered, notCompared, variants } from './compare.js';
 import { badge, block, element, heading, joined, notice, paragraph } from './dom.js';
 import { number } from './format.js';
-import { brokerLink, markedBrokerLink, marksIn, topicLink } from './marks.js';
+import { brokerLink, markedBrokerLink, marksIn, silentMasters, topicLink } from './marks.js';
 import { natural } from './order.js';
 import { PAGE_ITEMS, cursorRange, fetchPage, offsetRange, paged } from './paging.js';
 import { FIRST_PAGE, checkbox, filters, href, isSet } from './place.js';
 import { sortOf, table } from './table.js';
 
-/** @typedef {Topic & { groups: Answered<Page<Topic>>[][] }} Row */
+/** @typedef {Topic & { groups: Answered<Page<Topic>>[][], isSilent?: boolean }} Row */
 /** @typedef {{ after?: string, afterValue?: number, backward?: true }} Cursor The page after a topic, or before it. */
 
 /** Each is hidden until the user ticks its box or searches. `hide` is the API's parameter. */
@@ -21,8 +21,9 @@ const CLASSES = [
   { name: 'showRetry', hide: 'hideRetry', label: 'Show retry topics' },
 ];
 
-/** @type {(topic: Topic) => Content} */
-function state({ writable, class: kind }) {
+/** @type {(topic: Row) => Content} */
+function state({ writable, class: kind, isSilent }) {
+  if (writable && isSilent) return badge('bad', 'sends may fail');
   // Some system topics are never writable.
   return writable ? 'writable' : badge(kind === 'system' ? 'plain' : 'bad', 'not writable');
 }
@@ -146,6 +147,8 @@ export async function topicsView(context) {
   /** @type {(row: Row | undefined, backward?: true) => Cursor} */
   const beside = (row, backward) => ({ after: row?.name, afterValue: (row && sortValue(sort, row)) || undefined, backward });
   const range = cursorRange({ total, offset, count: rows.length }, beside(rows[0], true), beside(rows.at(-1)));
+  const silent = silentMasters(await context.marked);
+  for (const row of rows) row.isSilent = row.firstWritableOn?.length > 0 && row.firstWritableOn.every((name) => silent.has(name));
   return [
     notCompared(replies),
     block(await brokerFilter(context)),

@@ -32,8 +32,9 @@ pub(crate) async fn log_events(node: Node, counters: Arc<ConflictCounters>, lost
                 log.add(&entry, &table, leadership.borrow().leading);
                 let next = if table.revision() <= Some(entry.id) { &table } else { &before }.clone();
                 let former = std::mem::replace(&mut before, next);
-                let (cost, lost, unix_ms) =
-                    (Cost::rows(entry.events.len()), Arc::clone(&lost), runtime.unix_ms());
+                let loses_a_name = entry.events.iter().any(|event| matches!(event, Event::NameGone { .. }));
+                let rows = entry.events.len() + if loses_a_name { former.topics_len() } else { 0 };
+                let (cost, lost, unix_ms) = (Cost::rows(rows), Arc::clone(&lost), runtime.unix_ms());
                 // This may also free the former tables.
                 let observe = move || lost.observe(&entry, &former, &table, unix_ms);
                 drop(offload(cost, Priority::Normal, observe).await);

@@ -33,13 +33,16 @@ struct Outage {
     /// Each topic once, with its hosts.
     topics: Vec<(Name, Hosts)>,
     is_truncated: bool,
+    /// For each of `brokers`, the number of its topics that have kept a route.
+    thinned: Vec<usize>,
 }
 
 /// Positions in [`Outage::brokers`]. Topics with equal routes share them.
 type Hosts = Arc<[u32]>;
 
 impl LostTopicsMemory {
-    /// `before` are tables from shortly before the entry, and `now` the current ones. Scans the entry's events.
+    /// `before` are tables from shortly before the entry, and `now` the current ones. Scans the entry's events, and if a name
+    /// is lost, all topics.
     pub(crate) fn observe(&self, entry: &AppliedEntry, before: &RouteInfo, now: &RouteInfo, unix_ms: u64) {
         if entry.replaced {
             return self.forget();
@@ -65,6 +68,7 @@ impl LostTopicsMemory {
             outage.is_truncated = outage.topics.len() > room;
             outage.topics.truncate(room);
             outage.topics.shrink_to_fit();
+            outage.count_thinned(before, now);
             outages.push(Arc::new(outage));
         }
         *self.0.lock() = Arc::new(Memory { outages, left_at, ..Memory::default() });
@@ -124,6 +128,23 @@ impl Outage {
         }
         outage
     }
+
+    fn count_thinned(&mut self, before: &RouteInfo, now: &RouteInfo) {
+        let positions: HashMap<&Name, usize> = self.brokers.iter().zip(0..).collect();
+        // Topics with equal routes are counted together, so that the work does not grow with topics times brokers.
+        let mut by_route = HashMap::<_, (Vec<usize>, usize)>::new();
+        for row in before.topic_rows() {
+            let hosts = || Vec::from_iter(row.queues().filter_map(|(host, _)| positions.get(host).copied()));
+            let (hosts, count) = by_route.entry(row.ids).or_insert_with(|| (hosts(), 0));
+            let is_kept =
+                || TopicClass::of(before, row.name) == TopicClass::User && now.topic_row(row.name).is_some();
+            *count += usize::from(!hosts.is_empty() && is_kept());
+        }
+        self.thinned = vec![0; self.brokers.len()];
+        for (hosts, count) in by_route.into_values() {
+            hosts.into_iter().for_each(|host| self.thinned[host] += count);
+        }
+    }
 }
 
 /// The topics without a route at one moment.
@@ -139,6 +160,8 @@ pub(crate) struct Routeless {
     departures: Vec<Departure>,
     /// The lost names of whose topics this node knows only some, or none.
     incomplete: Vec<Name>,
+    /// By lost name, the number of its topics that kept a route when it left.
+    thinned: BTreeMap<Name, usize>,
 }
 
 /// A topic in one outage.
@@ -162,10 +185,11 @@ impl Routeless {
         let mut incomplete: BTreeSet<&Name> = basis.1.iter().collect();
         for outage in &memory.outages {
             let first = found.brokers.len();
-            for broker in &outage.brokers {
+            for (broker, thinned) in outage.brokers.iter().zip(&outage.thinned) {
                 let lasts = memory.left_at.get(broker) == Some(&outage.index)
                     && basis.1.binary_search(broker).is_ok();
                 found.brokers.push(lasts.then(|| broker.clone()));
+                found.thinned.extend(lasts.then(|| (broker.clone(), *thinned)));
                 if lasts && !outage.is_truncated {
                     incomplete.remove(broker);
                 }
@@ -212,6 +236,7 @@ impl Routeless {
         LostTopics {
             topics: TopicSample::up_to(names_max, self.topics(broker, |_| true)),
             incomplete: self.is_incomplete(broker),
+            with_fewer_queues: broker.and_then(|broker| self.thinned.get(broker).copied()),
         }
     }
 
@@ -237,6 +262,9 @@ pub(crate) struct LostTopics {
     pub(crate) topics: TopicSample,
     /// Whether there may be more than this node remembers.
     pub(crate) incomplete: bool,
+    /// For one broker name: the number of its other topics, which lost its queues and kept a route.
+    #[serde(default, rename = "withFewerQueues", skip_serializing_if = "Option::is_none")]
+    pub(crate) with_fewer_queues: Option<usize>,
 }
 
 impl LostTopics {

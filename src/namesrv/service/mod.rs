@@ -39,7 +39,7 @@ use crate::liveness::{Close, Liveness, SessionId, SessionsFull, Strength};
 use crate::namesrv::handlers::{self, ClusterInfoCache, NodeSettings, Plan, ReplyShape, replies};
 use crate::namesrv::route_cache::RouteCache;
 use crate::remoting::protocol::registration::{RegistrationHeader, RegistrationLimits};
-use crate::remoting::protocol::{ReadMode, ReadOptions, Reply, Request, asks_only_for_addresses};
+use crate::remoting::protocol::{CHANGED, ReadMode, ReadOptions, Reply, Request, asks_only_for_addresses};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::request::{OPERATE, REGISTER_BROKER};
 use crate::remoting::wire::codes::result::TOPIC_NOT_EXIST;
@@ -61,12 +61,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use storage::RouteInfo;
 use storage::command::{Change, Name};
 use storage::deliberate_bug::Bug;
 use storage::limits::BROKER_KEY_BYTES_MAX;
 use storage::route_info::BrokerKey;
 use storage::runtime::Runtime;
+use storage::{Outcome, RouteInfo};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
@@ -439,7 +439,10 @@ impl Service {
             };
             let reply = match proposed {
                 Ok(done) => {
-                    let reply = replies::of_outcome(&done.outcome, shape);
+                    let mut reply = replies::of_outcome(&done.outcome, shape);
+                    if let (Outcome::Done { changed }, true) = (done.outcome, options.wants_revision) {
+                        reply = reply.with(CHANGED, &changed.to_string());
+                    }
                     with_revision(reply, options, Some(done.position.index))
                 }
                 Err(error) => replies::of_failed_write(&error),

@@ -24,7 +24,9 @@ mod request;
 
 pub use json_style::JsonStyle;
 pub(crate) use name_limits::check_kv;
-pub(crate) use read_options::{ADDRESSES_ONLY, AS_CLIENT, LIKE_KEY, STALE, VIEW, asks_only_for_addresses};
+pub(crate) use read_options::{
+    ADDRESSES_ONLY, AS_CLIENT, CHANGED, LIKE_KEY, STALE, VIEW, asks_only_for_addresses,
+};
 pub use read_options::{ReadMode, ReadOptions};
 pub use reply::Reply;
 pub(crate) use request::is_designated_election;

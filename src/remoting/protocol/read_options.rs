@@ -48,6 +48,9 @@ pub(crate) const VIEW: &str = "__VIEW";
 /// The field that marks the response of a node that has no leader or lags. Sent only with `__REVISION`.
 pub(crate) const STALE: &str = "__STALE";
 
+/// The field that says whether a write has changed anything. Sent only with `__REVISION`.
+pub(crate) const CHANGED: &str = "__CHANGED";
+
 /// The header field that limits a KV listing to the entry with this key, or else to one whose key looks like it.
 pub(crate) const LIKE_KEY: &str = "__LIKE_KEY";
 

@@ -8,14 +8,15 @@ mod leader;
 
 use crate::api::{MemberChangeRequest, MemberView, StatusView};
 use crate::client::Identity;
-use crate::config::{Config, ID_STEP};
-use crate::node::RunError;
+use crate::config::Config;
 use crate::node::data_directory::{REPLACEMENT_FILE, replace_file};
+use crate::node::replacing::Replacing;
+use crate::node::{RunError, RunningNode};
 use crate::security::credentials::Credentials;
 use crate::util::address;
 use crate::util::paths;
 use leader::Finder;
-use raft::{Member, Node, NodeId, Phase, WarnLimit};
+use raft::{ID_STEP, Member, NodeId, Phase, WarnLimit};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use storage::files::SystemFiles;
@@ -37,6 +38,8 @@ pub(in crate::run) fn keep_id(config: &mut Config) {
     if let Some(id) = marker.map(|marker| marker.node_id).filter(|id| id % ID_STEP == node.node_id) {
         change_id(config, id);
     }
+    let role = std::fs::read(config.node.data.join(REPLACEMENT_FILE));
+    config.node.has_replaced_a_voter = role.is_ok_and(|role| role == VOTER.as_bytes());
 }
 
 fn change_id(config: &mut Config, id: NodeId) {
@@ -116,29 +119,31 @@ impl Replacement {
     ///
     /// # Errors
     /// The cluster will never accept the node's id. A restart picks another one.
-    pub(in crate::run) async fn finish(&self, node: &Node) -> Result<(), RunError> {
-        let warnings = WarnLimit::new();
+    pub(in crate::run) async fn finish(&self, running: &RunningNode) -> Result<(), RunError> {
+        let (warnings, progress) = (WarnLimit::new(), &running.reported.replacing);
+        progress.set_obstacle(Some(String::new()));
         loop {
             tokio::time::sleep(STEP_DELAY).await;
-            let own = node.status();
+            let own = running.node.status();
             let members: Vec<_> = own.members.iter().map(MemberView::new).collect();
             let is_ordinary = !self.finder.is_for_pod() && own.node_id == self.listed.id;
             if own.phase == Phase::Removed
                 || is_ordinary && own.cluster_id.is_some()
-                || self.next_change(own.node_id, &members).is_none()
+                || self.next_change(own.node_id, &members, progress).is_none()
             {
+                progress.set_obstacle(None);
                 return Ok(());
             }
-            if let Err(why) = self.step(&own).await?
-                && warnings.allow().is_some()
-            {
+            let why = self.step(&own, progress).await?.err().unwrap_or_default();
+            if !why.is_empty() && warnings.allow().is_some() {
                 tracing::warn!("this node has not taken its place in the cluster yet; retrying: {why}");
             }
+            progress.set_obstacle(Some(why));
         }
     }
 
     /// The inner error may pass.
-    async fn step(&self, own: &raft::Status) -> Result<Result<(), String>, RunError> {
+    async fn step(&self, own: &raft::Status, progress: &Replacing) -> Result<Result<(), String>, RunError> {
         let (address, leader) = match self.finder.leader().await {
             Ok(Some(found)) => found,
             none => return Ok(none.map(drop)),
@@ -149,7 +154,7 @@ impl Replacement {
             _ if own.cluster_id.is_some() => return Ok(Ok(())),
             None if let Err(why) = self.check_cluster(&leader) => return Ok(Err(why)),
             None if own.node_id != self.listed.id => {
-                if let Err(error) = self.record(&leader).await {
+                if let Err(error) = self.record(&leader, progress).await {
                     return Ok(Err(format!("cannot write in {}: {error}", self.data.display())));
                 }
             }
@@ -161,7 +166,7 @@ impl Replacement {
                 )));
             }
         }
-        Ok(match self.next_change(own.node_id, &leader.members) {
+        Ok(match self.next_change(own.node_id, &leader.members, progress) {
             Some(change) => self.finder.request(&address, &change).await,
             None => Ok(()),
         })
@@ -184,17 +189,13 @@ impl Replacement {
     }
 
     /// Notes the role to take. This precedes the first change, because the cluster forgets it with the predecessor.
-    async fn record(&self, leader: &StatusView) -> std::io::Result<()> {
+    async fn record(&self, leader: &StatusView, progress: &Replacing) -> std::io::Result<()> {
         if self.finder.is_for_pod() {
             return Ok(());
         }
         let was_voter = self.predecessors(&leader.members).any(|member| member.voter);
+        progress.set_role(was_voter);
         replace_file(&self.data, REPLACEMENT_FILE, if was_voter { VOTER } else { LEARNER }.into()).await
-    }
-
-    fn becomes_voter(&self) -> bool {
-        self.finder.is_for_pod()
-            || std::fs::read(self.data.join(REPLACEMENT_FILE)).is_ok_and(|role| role == VOTER.as_bytes())
     }
 
     fn owns(&self, id: NodeId) -> bool {
@@ -217,7 +218,12 @@ impl Replacement {
     /// Returns the next membership change. Add comes first, because it proves that the address reaches this
     /// node. Remove comes before promote: if one node had two votes, losing its disk again would break the
     /// quorum.
-    fn next_change(&self, id: NodeId, members: &[MemberView]) -> Option<MemberChangeRequest> {
+    fn next_change(
+        &self,
+        id: NodeId,
+        members: &[MemberView],
+        progress: &Replacing,
+    ) -> Option<MemberChangeRequest> {
         let Some(this) = members.iter().find(|member| member.id == id) else {
             return Some(MemberChangeRequest::Add { id, address: self.listed.address.clone() });
         };
@@ -225,7 +231,7 @@ impl Replacement {
             Some(earlier) => {
                 Some(MemberChangeRequest::Remove { id: earlier.id, force: false, dry_run: false })
             }
-            None => (!this.voter && self.becomes_voter()).then_some(MemberChangeRequest::Promote { id }),
+            None => (!this.voter && progress.becomes_voter()).then_some(MemberChangeRequest::Promote { id }),
         }
     }
 }
@@ -273,7 +279,9 @@ mod tests {
 
     #[test]
     fn a_pod_never_has_two_votes_and_never_removes_its_successor() {
-        let next = |voters, learners| third_pod().next_change(203, &members(voters, learners));
+        let next = |voters, learners| {
+            third_pod().next_change(203, &members(voters, learners), &Replacing::new(true))
+        };
         assert_eq!(next(&[1, 2, 3], &[103]), Some(Add { id: 203, address: "pod3:1".into() }));
         assert_eq!(next(&[1, 2, 3], &[103, 203]), Some(Remove { id: 3, force: false, dry_run: false }));
         assert_eq!(next(&[1, 2], &[103, 203]), Some(Remove { id: 103, force: false, dry_run: false }));

@@ -2,7 +2,7 @@
 # Sourced by interop.sh: the web page, in Chromium, while a broker pauses and dies.
 
 browse() {
-  CHROMIUM=${CHROMIUM:-$(command -v chromium)} BASE_PORT=$base_port BROKER_PID=${pids[broker-a-0]} \
+  CHROMIUM=${CHROMIUM:-$(command -v chromium)} BIN=$BIN DIR=$work/nodes BASE_PORT=$base_port BROKER_PID=${pids[broker-a-0]} \
     SCREENSHOTS=${SCREENSHOTS:-$repository/target/screenshots} node "$repository/tests/page/real-broker.test.js"
 }
 

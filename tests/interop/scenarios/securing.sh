@@ -4,6 +4,7 @@
 check_securing() {
   [ "$nameserver" = ours ] || die "Java's nameserver checks no signatures"
   start_nameservers
+  start_client
   start_broker broker-a 0 "$addresses"
   await_broker broker-a-0
   check 'mqadmin creates a topic for Java' soon create_topic FlowJava
@@ -49,7 +50,6 @@ names_the_broker() {
 count_refused() { over_http clients --refused --json | jq '[.items[] | select(.lastRefusal.verdict == "refused")] | length'; }
 
 start_flows() {
-  start_client
   check 'messages flow between Java clients' client traffic-start FlowJava
   start_go_traffic FlowGo
   check '  and between Go clients' go_traffic_flows
@@ -68,6 +68,7 @@ restart_with_tokens() {
   await_broker broker-a-0
   CLIENT_SECRET=$(cut -d : -f 2- "$work/client.token")
   export CLIENT_SECRET
+  start_client
   start_flows
 }
 

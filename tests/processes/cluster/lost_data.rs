@@ -57,6 +57,8 @@ fn the_runbook_brings_a_node_back_that_then_starts_with_its_old_settings() {
     let without_token = wiped.start_once_with(&[SETTING]);
     without_token.logged_until("has not taken its place");
     assert_eq!(members(&nodes[0]), [1, 2, 3]);
+    let waiting = until_prints(5, &format!("status --http {}", without_token.http()), "replacement-103");
+    assert!(waiting.contains("needs a valid token") && !waiting.contains("members add"), "{waiting}");
     let mut stopped = without_token.stop();
     for id in [103, 203] {
         let node = stopped.start_once_with(&flags);
@@ -92,6 +94,84 @@ fn founders_with_the_setting_and_certificates_are_replaced_one_after_another() {
         until_members(&nodes, &expected);
         healthy(&nodes[2]);
     }
+}
+
+#[test]
+fn waiting_node_reads_a_corrected_token() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let mut nodes = settled(stable_cluster(dir.path()));
+    let token = until_exits(0, &format!("users put ops --role operator -n {}", nodes[0].at()));
+    let wiped = nodes.remove((crate::process::leader(&nodes) + 1) % 3).kill().wiped();
+    let node = wiped.start_once_with(&[SETTING, "--token-file", &files.write("token", "ops:a-mistake")]);
+    node.logged_until("needs a valid token");
+    files.write("token", &token);
+    healthy(&node);
+    assert!(members(&node).iter().all(|id| *id > 0) && status(&node)["nodeId"].as_u64() > Some(100));
+}
+
+#[test]
+fn cluster_is_not_healthy_while_the_successor_of_a_voter_is_a_learner() {
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = settled(stable_cluster(dir.path()));
+    let (peers, at) = (free_address(), nodes[0].at());
+    let list = format!("1={},4={peers}", nodes[0].peers());
+    let flags = ["--node-id", "4", "--peer-listen", &peers, "--members", &list];
+    let new = Node::start_unready(&dir.path().join("4"), &[&flags, STABLE].concat());
+    until_exits(0, &format!("members add 4={peers} -n {at}"));
+    new.boot_line();
+    let learner = new.kill().wiped().start_once_with(&[SETTING]);
+    until_members(nodes.iter().chain([&learner]), &[1, 2, 3, -104]);
+    // This is what a voter's successor has between the removal of its old id and its promotion.
+    let stopped = learner.stop();
+    std::fs::write(stopped.data().join("replacement"), "voter").unwrap();
+
+    let without_the_setting = stopped.start();
+    until_prints(5, &format!("status --nodes-only -n {at}"), "members promote 104");
+    let with_the_setting = without_the_setting.stop().start_once_with(&[SETTING]);
+    until_exits(0, &format!("status --wait 60s --nodes-only -n {at}"));
+    assert_eq!(members(&with_the_setting), [1, 2, 3, 104]);
+}
+
+#[test]
+fn nodes_that_have_replaced_themselves_move_together_under_their_first_ids() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = settled(cluster(dir.path()));
+    for expected in [[2, 3, 101], [3, 101, 102], [101, 102, 103]] {
+        let node = nodes.remove(0).kill().wiped().start_once_with(&[SETTING]);
+        nodes.push(node);
+        until_members(&nodes, &expected);
+        healthy(&nodes[2]);
+    }
+    let peers = [(); 3].map(|()| free_address());
+    let list = format!("1={},2={},3={}", peers[0], peers[1], peers[2]);
+    let stopped = Vec::from_iter(nodes.into_iter().map(Node::kill));
+    let moved = stopped
+        .into_iter()
+        .zip(&peers)
+        .map(|(node, peer)| node.with("--members", &list).with("--peer-listen", peer));
+    let nodes = Vec::from_iter(moved.map(|node| node.start_unready()));
+    until("the new addresses are recorded", || {
+        (0..3).all(|at| status(&nodes[0])["members"][at]["address"] == *peers[at])
+    });
+    healthy(&nodes[0]);
+}
+
+#[test]
+fn emptied_node_with_a_spent_id_says_so_and_its_advice_works() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = settled(cluster(dir.path()));
+    let (third, at) = (nodes.remove(2), nodes[0].at());
+    let peers = third.peers();
+    let wiped = third.kill().wiped();
+    until_exits(0, &format!("members remove 3 -n {at}"));
+    let node = wiped.start_unready();
+    let advice = format!("members add NEW_ID={peers} --promote");
+    until("it knows that its id is spent", || status(&node)["alert"].as_str().unwrap().contains(&advice));
+    let list = format!("1={},4={peers}", nodes[0].peers());
+    let node = node.stop().with("--node-id", "4").with("--members", &list).start_unready();
+    until_exits(0, &format!("{} -n {at}", advice.replace("NEW_ID", "4")));
+    until_members([&node], &[1, 2, 4]);
 }
 
 #[test]

@@ -34,6 +34,9 @@ address, so it is refused if they belong to several clusters; each Java nameserv
 `outcome-unknown` and does not try the next address, since that could undo a later change. Check the current state before you repeat it. `--addr`, `--http`, `--json` and
 `--timeout-ms` may also stand before the subcommand.
 
+A command that changes the cluster, and finds nothing to change, prints the word `unchanged` on stderr and exits with 0. With `--json`, an object also has the boolean
+`changed`; in that of `settings import`, it lists the settings. A dry run reports what the real one would. Java's nameserver and nodes of 0.3.0 do not tell.
+
 If the reader of stdout leaves early, as `head` does, a command still waits and exits as it would have. `watch` and `status --watch` end.
 
 With `--json`, stdout has one JSON document, even after a failure: the result if there is one, otherwise an

@@ -119,3 +119,23 @@ fn check_finds_a_file_that_the_node_may_not_write() {
         fs::set_permissions(&path, mode).unwrap();
     }
 }
+
+#[test]
+#[ignore = "needs root, for a network namespace; CI runs it"]
+fn check_fails_for_a_port_that_its_user_may_not_bind() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::set_permissions(dir.path(), Permissions::from_mode(0o777)).unwrap();
+    // A container may let everyone bind such ports, but a new namespace does not.
+    let script = r#"ip link set lo up && exec setpriv --reuid 65534 --regid 65534 --clear-groups /proc/self/fd/0 serve --data data "$@""#;
+    let serve = |flags: &str| {
+        let mut command = command_for("unshare");
+        command.args(["--net", "sh", "-c", script, "sh"]).args(flags.split(' ')).current_dir(dir.path());
+        command.stdin(fs::File::open(env!("CARGO_BIN_EXE_raft-namesrv")).unwrap());
+        outcome(command)
+    };
+    for flags in ["--http-listen 127.0.0.1:80", "--http-listen 127.0.0.1:80 --check"] {
+        let (code, text) = serve(flags);
+        assert!(code == 3 && text.contains("CAP_NET_BIND_SERVICE"), "{flags}: {text}");
+    }
+    assert_eq!(serve("--http-listen 127.0.0.1:8080 --check").0, 0);
+}

@@ -195,6 +195,7 @@ fn marks(api: &mut Api, node: &Node) {
     let lone = registration("lone", "0", "127.0.0.1:10915", &["only-here", "TBW102"]);
     Client::connect(node.address).unwrap().call_ok(&lone);
     until("its topic is lost", || api.get(node, "topics/lost")["items"][0]["name"] == "only-here");
+    api.get(node, "history?about=lone");
     let mut emptied = Client::connect(node.address).unwrap();
     emptied.call_ok(&creating_topics("emptied", 9, &["former"]));
     until("its topic is unlisted", || {

@@ -85,6 +85,8 @@ spec:
               value: /etc/raft-namesrv/http-token
             {{- range $key, $value := .Values.settings }}
             - name: RAFT_NAMESRV_{{ regexReplaceAll "([A-Z])" $key "_${1}" | replace "." "_" | upper }}
+              {{- /* Helm reads a bare off as false. */}}
+              {{- if and (eq $key "aclMode") (kindIs "bool" $value) }}{{ $value = "off" }}{{ end }}
               {{- /* Helm would print a large number as 1e+06. */}}
               value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
             {{- end }}

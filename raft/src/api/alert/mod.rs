@@ -130,6 +130,8 @@ pub enum AlertKey {
     FormerCluster,
     /// Java's KV file has entries that may be newer than the cluster's.
     JavaKvFile,
+    /// This node replaces itself, and has not taken its place in the cluster yet.
+    Replacement,
 }
 
 impl AlertKey {
@@ -189,7 +191,7 @@ mod tests {
              no master,single copy,unclean election,failover suspended,refused brokers,node 7,\
              version of node 7,refused by node 7,state of 7,commits stalled,link to node 7,connection limit,\
              open files,thread limit,disk inodes,clock,leader changes,hidden topics,acl modes,former cluster,\
-             java kv file,credentials peer secret"
+             java kv file,replacement,credentials peer secret"
         );
         assert_eq!(encoded.iter().map(|key| AlertKey::decode(key)).collect::<Vec<_>>(), keys);
         assert_eq!(AlertKey::decode("moon phase 3"), AlertKey::Unknown("moon phase 3".into()));

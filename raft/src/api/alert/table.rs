@@ -162,6 +162,7 @@ alerts! {
     AclModes = "acl-modes", Setup, metric, AclModes = "acl modes";
     FormerCluster = "former-cluster", Cluster, metric, FormerCluster = "former cluster";
     JavaKvFile = "java-kv-file", Setup, metric, JavaKvFile = "java kv file";
+    Replacement = "replacement", Node, metric, Replacement = "replacement";
 }
 
 impl From<String> for AlertCode {

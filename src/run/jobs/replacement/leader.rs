@@ -114,7 +114,12 @@ impl Finder {
 
     pub(super) async fn request(&self, leader: &str, change: &MemberChangeRequest) -> Result<(), String> {
         let request = routes::CHANGE_MEMBERS.request(change);
-        http::call(leader, &self.identity, &request, CHANGE_TIMEOUT).await.map_err(|error| error.message)?;
+        // An operator may have corrected the file while the node waited.
+        let identity = self.identity.clone();
+        let identity = raft::util::on_thread(|| identity.with_current_token())
+            .await
+            .map_err(|error| error.to_string())??;
+        http::call(leader, &identity, &request, CHANGE_TIMEOUT).await.map_err(|error| error.message)?;
         tracing::info!("the leader changed the members as this node asked: {}", request.body);
         Ok(())
     }

@@ -11,7 +11,8 @@ pub(super) use network::{Link, Links};
 
 use super::history::Slot;
 use crate::api::{MemberChangeRequest, routes};
-use crate::cli::http;
+use crate::cli::{http, identity};
+use crate::client::http::call;
 use crate::config::HTTP_PORT_DISTANCE;
 use rustix::process::Signal;
 use std::time::Duration;
@@ -124,7 +125,7 @@ impl Target {
         let deadline = Instant::now() + REPLACE_WAIT;
         loop {
             // The request resumes an interrupted replacement, and fails until the new node is listening.
-            match http::api_at(member, &request, REPLACE_WAIT).await {
+            match call(member, identity::get(), &request, REPLACE_WAIT).await {
                 Ok(_) => {
                     // Each node reserves disk space, so a long run would fill the disk with the data of
                     // former members.

@@ -14,6 +14,7 @@ const GAP: f64 = 16.0;
 const BUCKETS_MAX: u64 = 240;
 /// The approximate width of a letter in a label.
 const LETTER_WIDTH: f64 = 5.6;
+const LINE_HEIGHT: f64 = 12.0;
 
 /// The CSS class of a line, and a value per bucket.
 type Series = (&'static str, Vec<Option<f64>>);
@@ -49,6 +50,18 @@ pub(super) fn render(history: &History, verdict: &Verdict) -> String {
     )
 }
 
+/// Takes each label's left end and width, and returns that end and the first line on which it overlaps no other.
+fn label_places(spans: impl Iterator<Item = (f64, f64)>) -> Vec<(f64, usize)> {
+    let mut ends: Vec<f64> = Vec::new();
+    let place = |(x, width)| {
+        let line = ends.iter().position(|end| *end <= x).unwrap_or(ends.len());
+        ends.resize(ends.len().max(line + 1), 0.0);
+        ends[line] = x + width + LETTER_WIDTH;
+        (x, line)
+    };
+    spans.map(place).collect()
+}
+
 impl Timeline<'_> {
     fn x(&self, time: Micros) -> f64 {
         LEFT + WIDTH * seconds(time.min(self.end)) / seconds(self.end)
@@ -72,23 +85,19 @@ impl Timeline<'_> {
     }
 
     fn faults(&mut self) {
-        self.y += 12.0;
+        let faults = &self.history.faults;
+        let spans = faults.iter().map(|fault| {
+            let width = LETTER_WIDTH * fault.kind.len() as f64;
+            (self.x(fault.start).min(LEFT + WIDTH + 20.0 - width), width)
+        });
+        let places = label_places(spans);
+        for (fault, (x, line)) in faults.iter().zip(&places) {
+            self.text("small", *x, self.y + LINE_HEIGHT * (line + 1) as f64, &fault.kind);
+        }
+        self.y += LINE_HEIGHT * places.iter().map(|(_, line)| *line).max().unwrap_or(0) as f64;
         self.text("", 0.0, self.y + 20.0, "faults");
-        // Labels alternate between two lines, and are omitted where they would overlap.
-        let mut free = [0.0; 2];
-        for (index, fault) in self.history.faults.iter().enumerate() {
+        for fault in faults {
             self.bar("fault", (fault.start, fault.end), 16.0, &fault.kind);
-            let (x, line) = (self.x(fault.start), index % 2);
-            let right = x + LETTER_WIDTH * fault.kind.len() as f64;
-            if x >= free[line] {
-                self.text(
-                    "small",
-                    x.min(x + LEFT + WIDTH + 20.0 - right),
-                    self.y + 12.0 * line as f64,
-                    &fault.kind,
-                );
-                free[line] = right;
-            }
         }
         self.y += ROW_HEIGHT + 4.0;
     }
@@ -245,5 +254,15 @@ impl Timeline<'_> {
                 self.text("small middle", self.x(second * SECOND), self.y + 28.0, clock);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn every_label_gets_a_line_on_which_it_is_free() {
+        let spans = [(0.0, 100.0), (20.0, 100.0), (40.0, 10.0), (60.0, 10.0), (110.0, 10.0)];
+        let lines = Vec::from_iter(super::label_places(spans.into_iter()).into_iter().map(|(_, line)| line));
+        assert_eq!(lines, [0, 1, 2, 2, 0]);
     }
 }

@@ -1,0 +1,2 @@
+settings:
+  aclMode: off

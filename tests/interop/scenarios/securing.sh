@@ -6,17 +6,21 @@ check_securing() {
   start_nameservers
   start_client
   start_broker broker-a 0 "$addresses"
+  start_broker broker-b 0 "$addresses"
   await_broker broker-a-0
-  check 'mqadmin creates a topic for Java' soon create_topic FlowJava
-  check '  and one for Go' create_topic FlowGo
+  await_broker broker-b-0
+  check 'both brokers register' soon prints 'broker-a.*broker-b' broker_names
+  # Each Java run has a new consumer group. A drain would wait for the last one, if its topic got further messages.
+  local round=0 topic
+  for topic in FlowJava1 FlowJava2 FlowJava3 FlowGo; do check "mqadmin creates $topic" soon create_topic "$topic"; done
   go_on
 
   start_flows
   check 'the brokers get a user' save_token broker users put broker --role broker
+  check '  the operator' save_token admin users put admin --role admin
   check '  and so do the clients' save_token client users put client --role client
   check 'the broker would be refused' eventually 60 prints ' broker .*would be refused' over_http clients --refused
   check '  so enforcement is not switched on' names_the_broker settings set aclMode enforce
-  stop_flows
 
   restart_with_tokens
   check 'nobody would be refused any more' eventually 120 prints '^2$' count_lines over_http clients --refused --since 35s
@@ -26,7 +30,6 @@ check_securing() {
   check "the broker's first secret is not revoked" names_the_broker users rotate broker --finish
   check '  and a dry run lists the clients of theirs' prints 'client \(secret 1\) +GO ' over_http users rotate client --finish --dry-run
   await_next_calls
-  stop_flows
 
   restart_with_tokens
   check 'both rotations are finished' over_http users rotate broker --finish
@@ -42,6 +45,10 @@ check_securing() {
 # save_token USER COMMAND...
 save_token() { (umask 077 && over_http "${@:2}" >"$work/$1.token"); }
 
+as_admin() { "$BIN" "$@" --addr "$addresses" --token-file "$work/admin.token"; }
+
+broker_names() { over_http brokers | xargs; }
+
 names_the_broker() {
   local said
   ! said=$(over_http "$@" 2>&1) && echo "$said" && [[ $said == *'broker-a at '* ]]
@@ -50,7 +57,8 @@ names_the_broker() {
 count_refused() { over_http clients --refused --json | jq '[.items[] | select(.lastRefusal.verdict == "refused")] | length'; }
 
 start_flows() {
-  check 'messages flow between Java clients' client traffic-start FlowJava
+  round=$((round + 1))
+  check 'messages flow between Java clients' client traffic-start "FlowJava$round"
   start_go_traffic FlowGo
   check '  and between Go clients' go_traffic_flows
 }
@@ -62,10 +70,17 @@ stop_flows() {
   check 'no Go message was lost' go_traffic_is_complete
 }
 
+# The brokers are restarted while messages flow.
 restart_with_tokens() {
-  end broker-a-0
-  start_signing_broker broker-a 0 "$(cut -d : -f 2- "$work/broker.token")"
-  await_broker broker-a-0
+  local name
+  for name in broker-a broker-b; do
+    check "$name is drained" as_admin brokers drain "$name" --wait 3m
+    end "$name-0"
+    start_signing_broker "$name" 0 "$(cut -d : -f 2- "$work/broker.token")"
+    await_broker "$name-0"
+    check '  restarted with its token, and undrained' as_admin brokers undrain "$name"
+  done
+  stop_flows
   CLIENT_SECRET=$(cut -d : -f 2- "$work/client.token")
   export CLIENT_SECRET
   start_client

@@ -116,7 +116,7 @@ fn kv_entries_are_edited_and_round_trip_through_javas_file() {
     let at = node.at();
     stdout_of(&["kv", "put", "-n", &at, "NS1", "k1", "v1"]);
     let put = json_of(&["kv", "put", "--json", "-n", &at, "NS2", "k2", "v2"]);
-    assert_eq!(put, serde_json::json!({"namespace": "NS2", "key": "k2", "value": "v2"}));
+    assert_eq!(put, serde_json::json!({"namespace": "NS2", "key": "k2", "value": "v2", "changed": true}));
     assert_eq!(stdout_of(&["kv", "get", "-n", &at, "NS1", "k1"]), "v1\n");
     assert_eq!(json_of(&["kv", "list", "--json", "-n", &at])["NS2"]["k2"], "v2");
     assert_eq!(json_of(&["kv", "list", "--json", "-n", &at, "NS1"])["NS1"]["k1"], "v1");

@@ -68,7 +68,7 @@ async fn caller_who_may_not_read_topics_gets_their_count() {
 
     let at = format!("--http {}", node.http());
     let token = until_exits(0, &format!("users put viewer --role client {at}"));
-    until_exits(0, &format!("settings set aclMode enforce {at}"));
+    until_exits(0, &format!("settings set aclMode enforce --force {at}"));
     for path in paths {
         let shown = by_stranger(path);
         let has_count = shown.contains("3 topics") || shown.contains(r#""hiddenTopicCount":3"#);

@@ -25,7 +25,7 @@ fn add_user(files: Files<'_>, node: &Node, role: &str) -> String {
 }
 
 fn enforce(node: &Node) {
-    succeed(node, &format!("settings set aclMode enforce --http {}", node.http()));
+    succeed(node, &format!("settings set aclMode enforce --force --http {}", node.http()));
 }
 
 #[test]

@@ -20,7 +20,8 @@ pub(super) fn first_token(files: Files, node: &Node) -> String {
 /// Runs a command that must succeed without a warning.
 pub(super) fn quietly(line: &str) -> String {
     let output = run(&words(line));
-    assert!(output.status.success() && output.stderr.is_empty(), "{line}: {output:?}");
+    let is_quiet = ["", "raft-namesrv: unchanged\n"].iter().any(|said| output.stderr == said.as_bytes());
+    assert!(output.status.success() && is_quiet, "{line}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
 }
 

@@ -127,7 +127,7 @@ fn kv_entries_are_edited_and_round_trip_through_javas_file() {
     assert_eq!(exported["configTable"]["NS1"]["k1"], "v1");
 
     let deleted = json_of(&["kv", "delete", "--json", "-n", &at, "NS1", "k1"]);
-    assert_eq!(deleted, serde_json::json!({"namespace": "NS1", "key": "k1"}));
+    assert_eq!(deleted, serde_json::json!({"namespace": "NS1", "key": "k1", "changed": true}));
     let (code, text) = failure_of(&["kv", "get", "-n", &at, "NS1", "k1"]);
     assert_eq!(code, 1);
     assert!(text.contains("NS1/k1"), "{text}");

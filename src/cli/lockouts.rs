@@ -1,6 +1,6 @@
 //! Keeps a change of access from locking out a registered broker.
 
-use super::target::{HTTP_SCHEME, Target};
+use super::target::Target;
 use super::{Failure, clients, http, output, output::Format};
 use crate::api::{AccessChange, LockedOutBroker, Lockouts, LockoutsQuery, StatusView, routes};
 use crate::util::phrases::counted;
@@ -72,7 +72,8 @@ impl Guard {
     }
 }
 
-/// Asks the member at `at`, and if it lacks the route, the other members that the command knows or can find.
+/// Asks the member at `at`, and if it lacks the route, the command's other addresses. A member's published
+/// address may be its loopback, where another program would get the token.
 async fn first_answer(
     at: &str,
     target: &Target,
@@ -85,17 +86,14 @@ async fn first_answer(
     }
     let nodes = http::cluster_at(at, false, target.timeout()).await?.nodes;
     let is_newer = |status: &StatusView| ClusterVersion(status.known_version) >= ClusterVersion::ELEVENTH;
-    let newer = Vec::from_iter(nodes.into_iter().filter(|node| node.status.as_ref().is_some_and(is_newer)));
-    if newer.is_empty() {
+    if !nodes.iter().flat_map(|node| &node.status).any(is_newer) {
         return Ok(None);
     }
-    let published = newer.into_iter().filter_map(|node| Some(format!("{HTTP_SCHEME}{}", node.http_address?)));
-    let all = target.with_addresses(target.addresses().iter().cloned().chain(published).collect());
     let ask_at = async |address: &str| {
         let http = http::locate(address, target.timeout()).await?.http;
         ask(&http).await.map(|answer| (http, answer))
     };
-    Ok(all.any(ask_at).await.ok().map(|(_, found)| found))
+    Ok(target.any(ask_at).await.ok().map(|(_, found)| found))
 }
 
 fn describe(LockedOutBroker { broker, address, reason }: &LockedOutBroker) -> String {

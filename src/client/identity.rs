@@ -58,9 +58,11 @@ impl Identity {
         Self { token: None, token_file: None, user: None, ..self.clone() }
     }
 
-    /// Reads the token's file again, using blocking I/O.
+    /// Reads the token's file again, using blocking I/O. The token stays if the file is gone, or was a pipe.
     pub(crate) fn with_current_token(self) -> Result<Self, String> {
-        let token = self.token_file.as_deref().map(|path| read_token(path, |_| ())).transpose()?;
+        let file =
+            self.token_file.as_deref().filter(|path| std::fs::metadata(path).is_ok_and(|it| it.is_file()));
+        let token = file.map(|path| read_token(path, |_| ())).transpose()?.or(self.token);
         Ok(Self { token, ..self })
     }
 
@@ -145,4 +147,19 @@ fn first_secret(
 ) -> Result<(Secret, Option<String>), String> {
     let SecretFile { secrets, access_key, .. } = file.of_user(path, user)?;
     Ok((secrets.into_iter().next().ok_or_else(|| format!("{path} is empty"))?, access_key))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn token_outlasts_a_file_that_cannot_be_read_twice() {
+        let token = Some(Secret::new("ops:open-sesame"));
+        for path in ["/dev/null", "/no/such/file"] {
+            let loaded =
+                Identity { token: token.clone(), token_file: Some(path.into()), ..Identity::default() };
+            assert_eq!(loaded.with_current_token().unwrap().token, token, "{path}");
+        }
+    }
 }

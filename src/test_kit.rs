@@ -15,22 +15,54 @@ pub use crate::rocketmq_port::port::{ClientListener, ClientPort};
 pub use crate::rocketmq_port::{ClientStream, DeadPeer, Listening, Port};
 pub use crate::run::assembly::{Assembled, Parts};
 pub use crate::run::background::Outbox;
-pub use crate::run::run;
 pub use crate::security::{access, credentials};
 
 use crate::config::given_settings::{GivenSettings, News};
 use crate::controller::{Caller, Order, StatusQuery};
 use crate::http_port::fleet;
+use crate::run::Host;
 use crate::run::assembly::{self, Machine};
 use crate::run::consensus_runtime::ConsensusRuntime;
 use crate::run::jobs::given_settings;
 use crate::security::credentials::Credentials;
+use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::command::{Lines, Name};
 use storage::directives::Directive;
 use tokio::sync::watch;
 use tokio::time::Instant;
+
+/// Runs a node on real files and sockets until `shutdown` resolves, without the checks of `serve`. Calls `started` once
+/// all components are running.
+///
+/// # Errors
+/// The node failed to start or had to stop.
+pub async fn run(
+    config: NodeConfig,
+    listeners: Listeners,
+    shutdown: impl Future<Output = ()> + Send,
+    started: impl FnOnce(&RunningNode) + Send,
+) -> Result<(), RunError> {
+    run_boxed(config, listeners, Box::pin(shutdown), Box::new(started)).await
+}
+
+/// Each calling crate compiles a generic function, so this keeps the server in this one.
+#[inline(never)]
+fn run_boxed<'a>(
+    config: NodeConfig,
+    listeners: Listeners,
+    shutdown: BoxFuture<'a, ()>,
+    started: Box<dyn FnOnce(&RunningNode) + Send + 'a>,
+) -> BoxFuture<'a, Result<(), RunError>> {
+    Box::pin(async move {
+        let credentials =
+            Credentials::load(&config.credentials, &mut Vec::new()).map_err(RunError::Refused)?;
+        let node = crate::run::start(Host::default(), config, Arc::new(credentials), listeners).await?;
+        started(node.running());
+        node.run_until(shutdown).await
+    })
+}
 
 /// Starts a node without an HTTP port or TLS, on the caller's single-threaded runtime.
 ///

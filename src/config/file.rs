@@ -8,16 +8,21 @@ use crate::util::text::{self, Line};
 use crate::util::{advice, paths};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::path::Path;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 
 /// Java's syntax, plus what a CJK input method or a paste makes of it.
 const SYNTAX: Syntax =
     Syntax { is_space: text::is_blank, separators: &['=', ':', '＝', '：'], comments: &['#', '＃', '!'] };
 
-/// A parsed properties file. Node settings are removed as they are consumed, which leaves all other keys.
+/// A parsed properties file, with what the environment and the flags put over it. Node settings are removed as they are consumed, which leaves all other keys.
 #[derive(Debug, Default)]
 pub(crate) struct PropertiesFile {
     pub(super) properties: BTreeMap<String, Property>,
+    /// `--data`, which overrides `dataDirectory`. It is no property, since a path need not be UTF-8 and may end in a space.
+    pub(crate) data: Option<PathBuf>,
+    /// `--listen`, which overrides both `bindAddress` and `listenPort`.
+    pub(crate) listen: Option<SocketAddr>,
     /// Warnings about ambiguous lines.
     pub(super) warnings: Vec<String>,
 }

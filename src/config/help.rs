@@ -1,7 +1,7 @@
 //! The settings section of `serve --help`.
 
 use super::setting::{Group, Setting};
-use super::{Config, Flags, PropertiesFile, settings};
+use super::{Config, PropertiesFile, settings};
 use std::fmt::Write;
 
 /// A single line, because clap wraps it to the terminal width.
@@ -15,7 +15,7 @@ const INTRODUCTION: &str = "\
 pub(crate) fn settings_help() -> String {
     let mut text = INTRODUCTION.to_owned();
     // Cannot fail without flags or a file.
-    let Ok(defaults) = Config::new(Flags::default(), PropertiesFile::default()) else { return text };
+    let Ok(defaults) = Config::new(PropertiesFile::default()) else { return text };
     for group in Group::ALL {
         text += &format!("\n\n{}:", group.title());
         for setting in settings().filter(|setting| setting.group == group) {

@@ -85,31 +85,6 @@ const PEER_PORT_KEY: &str = "peerListenPort";
 /// Brokers register every 30 s, but an operator may first have to point them at the new addresses.
 const ADOPT_WAIT: Duration = Duration::from_secs(300);
 
-/// Values from command-line flags or their environment variables. They override the file.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Flags {
-    /// `--node-id`.
-    pub node_id: Option<NodeId>,
-    /// `--data`.
-    pub data: Option<PathBuf>,
-    /// `--listen`.
-    pub listen: Option<SocketAddr>,
-    /// `--peer-listen`.
-    pub peer_listen: Option<SocketAddr>,
-    /// `--http-listen`.
-    pub http_listen: Option<SocketAddr>,
-    /// `--advertise-address`.
-    pub advertise_address: Option<String>,
-    /// `--advertise-http-address`.
-    pub advertise_http_address: Option<String>,
-    /// `--members`.
-    pub members: Option<Members>,
-    /// `--adopt-from`.
-    pub adopt_from: Option<Vec<String>>,
-    /// `--serialize-type`.
-    pub serialization: Option<Serialization>,
-}
-
 /// The validated configuration of a node.
 #[derive(Debug, Clone)]
 pub(crate) struct Config {
@@ -161,14 +136,14 @@ pub(crate) struct Config {
 }
 
 impl Config {
-    /// Merges the flags and the file over the defaults.
+    /// Merges the properties of all sources over the defaults.
     ///
     /// # Errors
     /// A value is invalid, or values conflict. The message names them.
-    pub(crate) fn new(flags: Flags, mut file: PropertiesFile) -> Result<Self, String> {
-        let id_given = flags.node_id.is_some() || file.has("nodeId");
-        let peer_given = flags.peer_listen.is_some() || file.has("peerListen");
-        let http_given = flags.http_listen.is_some() || file.has("httpListen");
+    pub(crate) fn new(mut file: PropertiesFile) -> Result<Self, String> {
+        let id_given = file.has("nodeId");
+        let peer_given = file.has("peerListen");
+        let http_given = file.has("httpListen");
         let tls_enable_given = file.has("tls.enable");
         let mut config = Self::base_defaults();
         config.given_access = ACCESS_SETTINGS.into_iter().filter(|key| file.has(key)).collect();
@@ -180,7 +155,12 @@ impl Config {
             let warning = setting.set(&mut config, &text).map_err(located)?;
             config.warnings.extend(warning.map(located));
         }
-        config.apply_flags(flags)?;
+        if let Some(data) = &file.data {
+            let (data, warning) = value::parse_path("--data", data)?;
+            config.warnings.extend(warning);
+            config.node.data = data;
+        }
+        config.listen = file.listen.unwrap_or(config.listen);
         if !peer_given {
             let is_private = config.node.members.is_empty() && !config.may_open_peer_port();
             let host = if is_private { on_loopback(config.listen) } else { config.listen };
@@ -263,33 +243,6 @@ impl Config {
                 listen.port()
             )
         })
-    }
-
-    fn apply_flags(&mut self, flags: Flags) -> Result<(), String> {
-        let node = &mut self.node;
-        node.node_id = flags.node_id.unwrap_or(node.node_id);
-        if let Some(data) = flags.data {
-            let (data, warning) = value::parse_path("--data", &data)?;
-            self.warnings.extend(warning);
-            node.data = data;
-        }
-        if let Some(address) = flags.advertise_address {
-            node.advertised.client = address;
-        }
-        if let Some(address) = flags.advertise_http_address {
-            node.advertised.http = address;
-        }
-        if let Some(members) = flags.members {
-            node.members = members.0;
-        }
-        node.server.serialization = flags.serialization.unwrap_or(node.server.serialization);
-        if let Some(addresses) = flags.adopt_from {
-            self.adopt_from = addresses;
-        }
-        self.listen = flags.listen.unwrap_or(self.listen);
-        self.peer_listen = flags.peer_listen.unwrap_or(self.peer_listen);
-        self.http_listen = flags.http_listen.unwrap_or(self.http_listen);
-        Ok(())
     }
 
     /// Handles what is left after the node settings: replicated settings, keys without effect, and unknown

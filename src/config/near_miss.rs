@@ -39,7 +39,7 @@ fn letters(key: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Config, Flags, PropertiesFile};
+    use crate::config::{Config, PropertiesFile};
 
     #[test]
     fn another_case_a_typo_or_a_missing_end_names_the_right_key() {
@@ -74,9 +74,7 @@ mod tests {
         for key in keys.filter(|key| table::keys().all(|ours| ours != *key)) {
             let mut file = PropertiesFile::default();
             file.put(key, "1", "test".to_owned());
-            refused.extend(
-                Config::new(Flags::default(), file).map_or_else(|why| vec![why], |new| new.near_misses),
-            );
+            refused.extend(Config::new(file).map_or_else(|why| vec![why], |new| new.near_misses));
         }
         assert!(refused.is_empty(), "{refused:#?}");
     }

@@ -3,13 +3,17 @@ use super::*;
 mod settings_page;
 mod values;
 
-fn config(flags: Flags, text: &str) -> Result<Config, String> {
-    Config::new(flags, PropertiesFile::parse(&text::lines("ns.conf", text.as_bytes()).unwrap()).unwrap())
+fn file(text: &str) -> PropertiesFile {
+    PropertiesFile::parse(&text::lines("ns.conf", text.as_bytes()).unwrap()).unwrap()
+}
+
+fn config(text: &str) -> Result<Config, String> {
+    Config::new(file(text))
 }
 
 #[test]
 fn default_is_a_single_node_on_the_standard_port() {
-    let config = config(Flags::default(), "").unwrap();
+    let config = config("").unwrap();
     assert_eq!((config.node.node_id, config.node.members.len()), (1, 0));
     let ports = [config.listen, config.peer_listen, config.http_listen].map(|a| a.port());
     assert_eq!(ports, [9876, 9976, 10076]);
@@ -18,13 +22,12 @@ fn default_is_a_single_node_on_the_standard_port() {
 
 #[test]
 fn flags_override_the_file_and_the_file_overrides_defaults() {
-    let flags = Flags { listen: Some("127.0.0.1:1234".parse().unwrap()), ..Flags::default() };
     let text = "listenPort=5555\nbindAddress=10.0.0.1\nhttpListen=127.0.0.1:80\nserializeType=rocketmq\n";
-    let both = config(flags, text).unwrap();
+    let both = Config::new(PropertiesFile { listen: "127.0.0.1:1234".parse().ok(), ..file(text) }).unwrap();
     assert_eq!(both.listen.to_string(), "127.0.0.1:1234");
     assert_eq!(both.http_listen.to_string(), "127.0.0.1:80");
     assert_eq!(both.node.server.serialization, Serialization::RocketMq);
-    let from_file = config(Flags::default(), text).unwrap();
+    let from_file = config(text).unwrap();
     assert_eq!(from_file.listen.to_string(), "10.0.0.1:5555");
     assert_eq!(from_file.peer_listen.to_string(), "127.0.0.1:5655");
 }
@@ -43,7 +46,7 @@ fn every_setting_has_an_environment_variable() {
 
 #[test]
 fn pod_ordinal_must_match_a_member() {
-    let id = |text| config(Flags::default(), &format!("members=1=a:1,2=b:1\n{text}")).map(|c| c.node.node_id);
+    let id = |text| config(&format!("members=1=a:1,2=b:1\n{text}")).map(|c| c.node.node_id);
     assert_eq!(id("podName=name-srv-1"), Ok(2));
     assert!(id("podName=ns-2").unwrap_err().contains("an entry with id 3"));
     assert!(id("podName=ns-x7k2p").unwrap_err().contains("NAME-ORDINAL"));
@@ -53,15 +56,14 @@ fn pod_ordinal_must_match_a_member() {
 
 #[test]
 fn port_zero_makes_the_derived_ports_zero() {
-    let flags = Flags { listen: Some("127.0.0.1:0".parse().unwrap()), ..Flags::default() };
-    let config = config(flags, "").unwrap();
+    let config = config("listenPort=0").unwrap();
     assert_eq!([config.peer_listen.port(), config.http_listen.port()], [0, 0]);
 }
 
 #[test]
 fn java_keys_are_classified() {
     let text = "orderMessageEnable=true\nserverWorkerThreads=4\nclusterTest=true\nnoSuchKey=1\n";
-    let config = config(Flags::default(), text).unwrap();
+    let config = config(text).unwrap();
     let replicated: Vec<&str> = config.replicated.iter().map(|(key, _)| &**key).collect();
     assert_eq!(replicated, ["clusterTest", "orderMessageEnable", "serverWorkerThreads"]);
     assert_eq!(config.warnings.len(), 3, "{:?}", config.warnings);
@@ -73,7 +75,7 @@ fn java_keys_are_classified() {
 #[test]
 fn invalid_upstream_only_causes_a_warning() {
     for key in ["rocketmq.namesrv.addr", "rocketmq.namesrv.domain"] {
-        let warnings = config(Flags::default(), &format!("{key}=${{NAMESRV}} x")).unwrap().warnings;
+        let warnings = config(&format!("{key}=${{NAMESRV}} x")).unwrap().warnings;
         assert!(
             warnings.iter().any(|warning| warning.starts_with(&format!("{key} is ignored"))),
             "{warnings:?}"
@@ -85,7 +87,7 @@ fn invalid_upstream_only_causes_a_warning() {
 #[test]
 fn java_path_client_and_controller_keys_are_accepted_but_ignored() {
     let text = "kvConfigPath=/d/kv.json\nclientWorkerThreads=4\nuseTLS=false\ncontrollerDLegerGroup=g\n";
-    let config = config(Flags::default(), text).unwrap();
+    let config = config(text).unwrap();
     assert!(config.replicated.is_empty(), "{:?}", config.replicated);
     let keys = "clientWorkerThreads, controllerDLegerGroup, useTLS";
     assert_eq!(config.warnings, [format!("these settings have no effect: {keys}")]);
@@ -110,7 +112,7 @@ fn invalid_settings_are_rejected_and_named() {
         ("readMode=fast", "readMode=fast"),
         ("serializeType=xml", "xml"),
     ] {
-        let error = config(Flags::default(), text).unwrap_err();
+        let error = config(text).unwrap_err();
         assert!(error.contains(why), "{text}: {error}");
     }
 }
@@ -130,11 +132,11 @@ fn port_conflicts_are_rejected_and_name_both_listeners() {
         ("listenPort=65400", "65400 + 200 is out of range"),
         ("listenPort=65500", "65500 + 100 is out of range; choose a lower port, or set peerListen"),
     ] {
-        let error = config(Flags::default(), text).unwrap_err();
+        let error = config(text).unwrap_err();
         assert!(error.contains(why), "{text}: {error}");
     }
     let on_other_hosts = "bindAddress=127.0.0.1\npeerListen=127.0.0.2:9876\nhttpListen=127.0.0.3:0";
-    assert!(config(Flags::default(), on_other_hosts).is_ok());
+    assert!(config(on_other_hosts).is_ok());
 }
 
 fn shown(config: &Config) -> Vec<String> {
@@ -147,7 +149,7 @@ fn printed_settings_round_trip() {
     let paths = "peerSecretFile peerTlsCertPath peerTlsKeyPath peerTlsTrustCertPath tls.config.file tls.server.certPath \
         tls.server.keyPath tls.server.trustCertPath tls.client.certPath tls.client.keyPath tls.client.trustCertPath \
         httpTokenFile httpTlsCertPath httpTlsKeyPath logFile ".replace(' ', "=/a/file\n");
-    let defaults = shown(&config(Flags::default(), "").unwrap());
+    let defaults = shown(&config("").unwrap());
     let others = format!(
         "nodeId=2\nmembers=1=a:1,2=b:2\ndataDirectory=/var/d\nbindAddress=127.0.0.1\nlistenPort=1\n\
          peerListen=0.0.0.0:2\nhttpListen=127.0.0.3:3\nserializeType=ROCKETMQ\nconfigBlackList=a;b\n\
@@ -169,8 +171,8 @@ fn printed_settings_round_trip() {
     );
     let without_waiting = format!("{others}serveAfterRecoveryWait=false\n");
     for text in ["", &others, &without_waiting] {
-        let first = config(Flags::default(), text).unwrap();
-        let again = config(Flags::default(), &shown(&first).join("\n")).unwrap();
+        let first = config(text).unwrap();
+        let again = config(&shown(&first).join("\n")).unwrap();
         assert_eq!(shown(&first), shown(&again));
         assert!(again.warnings.is_empty(), "{:?}", again.warnings);
         let same: Vec<_> = defaults.iter().filter(|line| shown(&first).contains(line)).collect();
@@ -186,16 +188,16 @@ const SECRET_KEYS: [&str; 3] = ["peerSecret", "tls.server.keyPassword", "tls.cli
 #[test]
 fn secrets_are_redacted_and_the_placeholder_is_rejected() {
     for key in SECRET_KEYS {
-        let set = config(Flags::default(), &format!("{key}=very-secret")).unwrap();
+        let set = config(&format!("{key}=very-secret")).unwrap();
         assert!(!format!("{:?} {set:?}", set.shown()).contains("very-secret"));
-        assert!(config(Flags::default(), &shown(&set).join("\n")).unwrap_err().contains("the actual secret"));
+        assert!(config(&shown(&set).join("\n")).unwrap_err().contains("the actual secret"));
     }
 }
 
 #[test]
 fn only_the_rocketmq_port_is_open_by_default() {
     let hosts = |text| {
-        let config = config(Flags::default(), text).unwrap();
+        let config = config(text).unwrap();
         [config.listen, config.peer_listen, config.http_listen].map(|at| at.ip().to_string())
     };
     assert_eq!(hosts(""), ["0.0.0.0", "127.0.0.1", "127.0.0.1"]);
@@ -204,7 +206,7 @@ fn only_the_rocketmq_port_is_open_by_default() {
 
 #[test]
 fn defaults_are_valid_and_keys_are_unique() {
-    let defaults = config(Flags::default(), "").unwrap();
+    let defaults = config("").unwrap();
     for (index, setting) in settings().enumerate() {
         let text = setting.get(&defaults);
         assert_eq!(setting.set(&mut defaults.clone(), &text), Ok(None), "{}", setting.key);
@@ -219,7 +221,7 @@ fn code_319_reports_bound_ports_and_file_values() {
     let _in_runtime = runtime.enter();
     let text = "bindAddress=127.0.0.1\nlistenPort=0\nserverChannelMaxIdleTimeSeconds=7\nconfigBlackList=a;b\n\
                 orderMessageEnable=true\nuseTLS=false\n";
-    let config = config(Flags::default(), text).unwrap();
+    let config = config(text).unwrap();
     let listeners = Listeners::bind(config.listen, config.peer_listen, config.http_listen).unwrap();
     let port = |listener: &TcpListener| listener.local_addr().unwrap().port().to_string();
     let [peers, http] = [&listeners.peers, listeners.http.as_ref().unwrap()].map(port);
@@ -246,7 +248,7 @@ fn code_319_reports_bound_ports_and_file_values() {
 #[test]
 fn port_of_javas_controller_causes_a_warning() {
     for text in ["controllerDLegerPeers=n0-a:9878", "jRaftControllerRPCAddr=a:9878"] {
-        let warnings = config(Flags::default(), text).unwrap().warnings;
+        let warnings = config(text).unwrap().warnings;
         assert!(warnings[0].contains("controllerAddr"), "{warnings:?}");
     }
 }
@@ -263,7 +265,7 @@ fn peer_port_on_loopback_gets_a_warning_if_the_members_expect_it_elsewhere() {
         ("peerListen=[::1]:9976", "[::1]", false),
     ] {
         let text = format!("{listen}\nnodeId=1\nmembers=1={host}:9976,2={host}:9977");
-        let warnings = config(Flags::default(), &text).unwrap().warnings;
+        let warnings = config(&text).unwrap().warnings;
         assert_eq!(warnings.concat().contains("peerListen"), warns, "{text}: {warnings:?}");
     }
 }

@@ -30,7 +30,7 @@ impl PropertiesFile {
             || Some(PathBuf::from(JAVA_TLS_FILE)).filter(|path| uses_default_file(path, &mut self.warnings));
         let Some(path) = named.or_else(default) else { return Ok(()) };
         // The setting itself brings the warning, if there is one.
-        let Self { properties, warnings } = Self::read(&parse_path("tls.config.file", &path)?.0)?;
+        let Self { properties, warnings, .. } = Self::read(&parse_path("tls.config.file", &path)?.0)?;
         self.warnings.extend(warnings);
         for (key, property) in properties {
             if !key.starts_with("tls.") {
@@ -76,7 +76,6 @@ fn canonical(key: &str, Property { text, source }: &Property) -> Result<String, 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Flags;
 
     /// Returns the value that counts, and the warnings.
     fn merge(key: &str, flag: &str, in_file: &str) -> Result<(String, String), String> {
@@ -86,7 +85,7 @@ mod tests {
         file.put("tls.config.file", path.path().to_str().unwrap(), "-D".to_owned());
         file.put(key, flag, "-D".to_owned());
         file.take_tls_file()?;
-        let config = Config::new(Flags::default(), file)?;
+        let config = Config::new(file)?;
         let (_, value) = config.shown().into_iter().find(|(shown, _)| *shown == key).unwrap();
         Ok((value, config.warnings.concat()))
     }

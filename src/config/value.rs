@@ -87,12 +87,12 @@ pub(crate) fn parse_replicated(key: &str, text: &str) -> Result<Parsed<String>, 
 #[cfg(test)]
 mod tests {
     use crate::config::setting::Form;
-    use crate::config::{Config, Flags, PropertiesFile, settings};
+    use crate::config::{Config, PropertiesFile, settings};
 
     fn read(key: &str, path: &str) -> Result<(String, Vec<String>), String> {
         let mut file = PropertiesFile::default();
         file.put(key, path, "test".to_owned());
-        let config = Config::new(Flags::default(), file)?;
+        let config = Config::new(file)?;
         let (_, shown) = config.shown().into_iter().find(|(shown, _)| *shown == key).unwrap();
         Ok((shown, config.warnings))
     }
@@ -120,8 +120,8 @@ mod tests {
             let (kept, warnings) = read(key, &literal).unwrap();
             assert!(kept == literal && warnings[0].contains("not expanded"), "{key}: {warnings:?}");
         }
-        let flags = Flags { data: Some("~/x".into()), ..Flags::default() };
-        assert_eq!(Config::new(flags, PropertiesFile::default()).unwrap().node.data, home.join("x"));
+        let flag = PropertiesFile { data: Some("~/x".into()), ..PropertiesFile::default() };
+        assert_eq!(Config::new(flag).unwrap().node.data, home.join("x"));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use super::threads::Resources;
 use super::{Error, Node};
 use crate::client::ClientCredentials;
 use crate::config::{
-    Config, Flags, NODE_ID_KEY, POD_NAME_KEY, PropertiesFile, parse_listen, parse_replicated, settings,
+    Config, NODE_ID_KEY, POD_NAME_KEY, PropertiesFile, parse_listen, parse_replicated, settings,
 };
 use crate::node::backup_file;
 use crate::node::data_directory::{LockedDirectory, plan_cluster};
@@ -195,13 +195,12 @@ impl NodeBuilder {
             file.put(key, value, "builder".to_owned());
         }
         file.take_tls_file()?;
-        let flags = Flags {
-            node_id: (!file.has(POD_NAME_KEY)).then_some(self.id),
-            data: Some(self.data.clone()),
-            listen: self.listen.as_deref().map(parse_listen).transpose()?,
-            ..Flags::default()
-        };
-        let config = Config::new(flags, file)?;
+        if !file.has(POD_NAME_KEY) {
+            file.put(NODE_ID_KEY, &self.id.to_string(), "builder".to_owned());
+        }
+        file.data = Some(self.data.clone());
+        file.listen = self.listen.as_deref().map(parse_listen).transpose()?;
+        let config = Config::new(file)?;
         self.check_not_overridden(&config, LISTEN_KEYS, "listen")?;
         self.check_not_overridden(&config, BUILDER_KEYS, "Node::builder")?;
         Ok(config)

@@ -35,7 +35,7 @@ impl Node {
         let id = launch.config.node.node_id;
         let (started, starting) = oneshot::channel();
         let (threads, access) = Threads::spawn(launch, resources, |running| {
-            // Only `run` can start a node without an HTTP port.
+            // Only tests start a node without an HTTP port.
             let http = running.http_address.unwrap_or(running.address);
             let _cancelled = started.send([running.address, running.peer_address, http]);
         })?;

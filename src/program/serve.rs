@@ -5,7 +5,7 @@ use super::signals;
 use crate::cli::target::Addresses;
 use crate::cli::{Failure, output};
 use crate::config::{
-    Config, Flags, Members, PropertiesFile, check_listen, parse_advertised, parse_listen, parse_node_id,
+    Config, Members, PropertiesFile, check_listen, parse_advertised, parse_listen, parse_node_id,
     parse_serialization, settings_help, take_environment, take_java_options,
 };
 use crate::node::RunError;
@@ -14,9 +14,9 @@ use crate::node::logging::{self, LogFormat, Stream};
 use crate::remoting::wire::Serialization;
 use crate::rocketmq_port::Listening;
 use crate::run::open_files::raise_open_files;
+use crate::tools::child::Parent;
 use crate::util::paths::absolute;
 use crate::util::text;
-use raft::NodeId;
 use raft::util::{on_thread, spawn};
 use rustix::fs::Mode;
 use std::path::{Path, PathBuf};
@@ -48,37 +48,37 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with = "print")]
     check: bool,
     /// ID of this node, 1 or higher [default: 1, or the ID of the only member]
-    #[arg(long, env = "RAFT_NAMESRV_NODE_ID", value_name = "N", value_parser = unquoted(parse_node_id))]
-    node_id: Option<NodeId>,
+    #[arg(long, env = "RAFT_NAMESRV_NODE_ID", value_name = "N", value_parser = checked(parse_node_id))]
+    node_id: Option<String>,
     /// Data directory for the log, the snapshots and the node's identity [default: ./data]
     #[arg(long, env = DATA_VARIABLE, value_name = "DIR")]
     data: Option<PathBuf>,
     /// RocketMQ listen address, for brokers and clients; port 0 picks a free port [default: 0.0.0.0:9876]
-    #[arg(long, env = "RAFT_NAMESRV_LISTEN", value_name = "HOST:PORT", value_parser = unquoted(check_listen))]
+    #[arg(long, env = "RAFT_NAMESRV_LISTEN", value_name = "HOST:PORT", value_parser = checked(check_listen))]
     listen: Option<String>,
     /// Peer listen address, for the other nodes [default: the RocketMQ port + 100]
-    #[arg(long, env = "RAFT_NAMESRV_PEER_LISTEN", value_name = "HOST:PORT", value_parser = unquoted(check_listen))]
+    #[arg(long, env = "RAFT_NAMESRV_PEER_LISTEN", value_name = "HOST:PORT", value_parser = checked(check_listen))]
     peer_listen: Option<String>,
     /// HTTP listen address, for health checks, metrics and the API [default: the RocketMQ port + 200 on
     /// loopback]
-    #[arg(long, env = "RAFT_NAMESRV_HTTP_LISTEN", value_name = "HOST:PORT", value_parser = unquoted(check_listen))]
+    #[arg(long, env = "RAFT_NAMESRV_HTTP_LISTEN", value_name = "HOST:PORT", value_parser = checked(check_listen))]
     http_listen: Option<String>,
     /// Address at which clients reach this node, such as a published container port [default: the listen
     /// address]
-    #[arg(long, env = "RAFT_NAMESRV_ADVERTISE_ADDRESS", value_name = "HOST:PORT", value_parser = unquoted(parse_advertised))]
+    #[arg(long, env = "RAFT_NAMESRV_ADVERTISE_ADDRESS", value_name = "HOST:PORT", value_parser = checked(parse_advertised))]
     advertise_address: Option<String>,
     /// Address at which operators reach the HTTP port [default: the HTTP listen address]
-    #[arg(long, env = "RAFT_NAMESRV_ADVERTISE_HTTP_ADDRESS", value_name = "HOST:PORT", value_parser = unquoted(parse_advertised))]
+    #[arg(long, env = "RAFT_NAMESRV_ADVERTISE_HTTP_ADDRESS", value_name = "HOST:PORT", value_parser = checked(parse_advertised))]
     advertise_http_address: Option<String>,
     /// Members of a new cluster, identical on every node: 1=HOST:PEERPORT,2=… [default: only this node]
-    #[arg(long, env = "RAFT_NAMESRV_MEMBERS", value_name = "LIST", value_parser = unquoted(Members::from_str))]
-    members: Option<Members>,
+    #[arg(long, env = "RAFT_NAMESRV_MEMBERS", value_name = "LIST", value_parser = checked(Members::from_str))]
+    members: Option<String>,
     /// Nameservers that this cluster replaces, HOST:PORT;…: a new node is not ready until all their brokers have registered
-    #[arg(long, env = "RAFT_NAMESRV_ADOPT_FROM", value_name = "ADDRESSES", value_parser = unquoted(Addresses::from_str))]
-    adopt_from: Option<Addresses>,
+    #[arg(long, env = "RAFT_NAMESRV_ADOPT_FROM", value_name = "ADDRESSES", value_parser = checked(Addresses::from_str))]
+    adopt_from: Option<String>,
     /// Header format of responses: json, or rocketmq for binary [default: json]
-    #[arg(long, env = "ROCKETMQ_SERIALIZE_TYPE", value_parser = unquoted(parse_serialization), value_name = "TYPE")]
-    serialize_type: Option<Serialization>,
+    #[arg(long, env = "ROCKETMQ_SERIALIZE_TYPE", value_parser = checked(parse_serialization), value_name = "TYPE")]
+    serialize_type: Option<String>,
     /// Log format; RAFT_NAMESRV_LOG sets the level: warn, info (the default) or debug, or
     /// info,openraft=warn to include the Raft library
     #[arg(long, env = "RAFT_NAMESRV_LOG_FORMAT", value_enum, default_value = "text")]
@@ -91,9 +91,12 @@ pub(crate) struct Args {
     pub(super) warnings: Vec<String>,
 }
 
-/// Reads a value as in the settings file. Docker's `--env-file` passes quotes on.
-fn unquoted<T>(parse: fn(&str) -> Result<T, String>) -> impl Fn(&str) -> Result<T, String> + Clone {
-    move |value| parse(text::undecorated(value))
+/// Makes a malformed value a usage error, and removes quotes, which Docker's `--env-file` passes on.
+fn checked<T>(parse: fn(&str) -> Result<T, String>) -> impl Fn(&str) -> Result<String, String> + Clone {
+    move |value| {
+        let value = text::undecorated(value);
+        parse(value).map(|_| value.to_owned())
+    }
 }
 
 /// Runs a node until SIGTERM or Ctrl-C.
@@ -102,18 +105,19 @@ fn unquoted<T>(parse: fn(&str) -> Result<T, String>) -> impl Fn(&str) -> Result<
 /// Fails if the data or settings are invalid, a port cannot be bound, or Raft or the disk fails. Each case
 /// has its own exit code.
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
-    crate::tools::child::exit_with_parent();
+    let parent = Parent::of_this_process();
+    parent.iter().for_each(Parent::exit_with_it);
     let log_format = args.log_format;
-    Box::pin(serve(args)).await.map_err(|failure| Failure { log_format, ..failure })
+    Box::pin(serve(args, parent)).await.map_err(|failure| Failure { log_format, ..failure })
 }
 
-async fn serve(args: Args) -> Result<(), Failure> {
+async fn serve(args: Args, parent: Option<Parent>) -> Result<(), Failure> {
     let Args { print, check, log_format, is_drop_in, .. } = args;
     signals::ignore_harmless().map_err(no_signals)?;
     let is_default_command = args.is_default_of_image();
     let (mut config, variables) = args.config()?;
     // `dev` and `chaos` know where their nodes' files are.
-    if !crate::tools::child::is_child()
+    if parent.is_none()
         && let Some(placed) = image::place_data(&config.node.data, is_default_command)
     {
         (config.node.data, config.unclear_directory) = (placed.data, placed.refusal);
@@ -123,17 +127,17 @@ async fn serve(args: Args) -> Result<(), Failure> {
     match (print, check) {
         (true, _) => given.print(),
         (_, true) => given.report(),
-        _ => start(given, log_format).await,
+        _ => start(given, log_format, parent).await,
     }
 }
 
-async fn start(mut given: Given, log_format: LogFormat) -> Result<(), Failure> {
+async fn start(mut given: Given, log_format: LogFormat, parent: Option<Parent>) -> Result<(), Failure> {
     let Config { node, log_file, .. } = &given.config;
     let _logging = logging::start(log_format, node.node_id).map_err(Failure::arguments)?;
     // Make new files private: the log contains everything that brokers and operators have written.
     let umask = rustix::process::umask(Mode::RWXG | Mode::RWXO);
     // The nodes of `dev` and `chaos` may have inherited the setting of a real one.
-    if !log_file.is_empty() && !crate::tools::child::is_child() {
+    if !log_file.is_empty() && parent.is_none() {
         #[allow(clippy::useless_conversion, reason = "a mode has 16 bits on macOS")]
         logging::file::start(
             log_file.as_ref(),
@@ -149,7 +153,7 @@ async fn start(mut given: Given, log_format: LogFormat) -> Result<(), Failure> {
         let checked = given.check();
         given.config.warnings.drain(..).for_each(|warning| tracing::warn!("{warning}"));
         let mut launch = checked?;
-        launch.host.is_temporary = crate::tools::child::has_temporary_data();
+        launch.host.is_temporary = parent.as_ref().is_some_and(Parent::deletes_the_data);
         let binding = async {
             launch.choose_id().await;
             logging::set_node(launch.config.node.node_id);
@@ -195,7 +199,7 @@ async fn print_boot_line(
 
 /// Logs non-default settings at info level and the rest at debug level. `-p` prints all of them.
 fn log_settings(config: &Config) -> Result<(), Failure> {
-    let defaults = Config::new(Flags::default(), PropertiesFile::default()).map_err(Failure::refused)?;
+    let defaults = Config::new(PropertiesFile::default()).map_err(Failure::refused)?;
     let defaults = defaults.shown();
     let shown = config.shown();
     let listed = |is_default: bool| {
@@ -224,9 +228,9 @@ impl Args {
         }
         let is_in_javas_home =
             self.is_drop_in && self.data.is_none() && !file.has("dataDirectory") && !image::is_present();
-        let warnings = std::mem::take(&mut self.warnings);
-        let mut config = Config::new(self.flags()?, file).map_err(Failure::refused)?;
-        config.warnings.extend(warnings);
+        self.put_flags(&mut file)?;
+        let mut config = Config::new(file).map_err(Failure::refused)?;
+        config.warnings.extend(self.warnings);
         if is_in_javas_home {
             config.use_javas_home();
         }
@@ -250,22 +254,24 @@ impl Args {
         file.take_tls_file().map_err(Failure::refused)
     }
 
-    fn flags(self) -> Result<Flags, Failure> {
+    fn put_flags(&self, file: &mut PropertiesFile) -> Result<(), Failure> {
+        for (key, flag, value) in [
+            ("nodeId", "--node-id", &self.node_id),
+            ("peerListen", "--peer-listen", &self.peer_listen),
+            ("httpListen", "--http-listen", &self.http_listen),
+            ("advertiseAddress", "--advertise-address", &self.advertise_address),
+            ("advertiseHttpAddress", "--advertise-http-address", &self.advertise_http_address),
+            ("members", "--members", &self.members),
+            ("adoptFrom", "--adopt-from", &self.adopt_from),
+            ("serializeType", "--serialize-type", &self.serialize_type),
+        ] {
+            if let Some(value) = value {
+                file.put(key, value, flag.to_owned());
+            }
+        }
+        file.data.clone_from(&self.data);
         // Not a usage error, after which a supervisor would give up: the name may resolve later.
-        let resolve = |address: Option<String>| {
-            address.as_deref().map(parse_listen).transpose().map_err(Failure::refused)
-        };
-        Ok(Flags {
-            node_id: self.node_id,
-            data: self.data,
-            listen: resolve(self.listen)?,
-            peer_listen: resolve(self.peer_listen)?,
-            http_listen: resolve(self.http_listen)?,
-            advertise_address: self.advertise_address,
-            advertise_http_address: self.advertise_http_address,
-            members: self.members,
-            adopt_from: self.adopt_from.map(|addresses| addresses.0),
-            serialization: self.serialize_type,
-        })
+        file.listen = self.listen.as_deref().map(parse_listen).transpose().map_err(Failure::refused)?;
+        Ok(())
     }
 }

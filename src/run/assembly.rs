@@ -3,13 +3,12 @@
 
 use super::background::{BackgroundTasks, Outbox};
 use super::consensus_runtime::ConsensusRuntime;
-use super::jobs::{broker_probes, closed_ports};
 use super::tcp_brokers::TcpBrokers;
 use crate::client::upstream::UpstreamClient;
 use crate::config::NodeConfig;
 use crate::controller::Brokers;
-use crate::limits::{BACKUPS_MAX, PROBED_BROKERS_MAX};
-use crate::liveness::{self, Liveness, ProbeOptions};
+use crate::limits::BACKUPS_MAX;
+use crate::liveness::{self, Liveness};
 use crate::namesrv::health::LastScans;
 use crate::namesrv::service::{Service, ServiceOptions};
 use crate::node::replacing::Replacing;
@@ -162,19 +161,8 @@ pub(crate) async fn assemble(
         }),
         node,
     };
-    let mut background = BackgroundTasks::of_node(&running, config, questions, outbox);
-    let timeout = config.probe_timeout;
-    if !timeout.is_zero() {
-        let targets_max = (machine.spare_files / broker_probes::FILES_PER_TARGET).min(PROBED_BROKERS_MAX);
-        background.spawn(
-            "broker probes",
-            broker_probes::start(running.clone(), ProbeOptions { timeout, targets_max }),
-        );
-        background.spawn("closed ports", closed_ports::keep_dialing(running.clone(), targets_max));
-    }
-    if let Some(following) = upstream {
-        background.spawn_finite("upstream addresses", following);
-    }
+    let background =
+        BackgroundTasks::of_node(&running, config, questions, outbox, machine.spare_files, upstream);
     let server = running.server.clone();
     let mut serving = BackgroundTasks::new(&running.node);
     serving.spawn("RocketMQ port", async move { server.run_on(clients, expired).await });

@@ -1,17 +1,24 @@
-//! The tasks that run as long as the node.
+//! Starts the tasks that run beside the RocketMQ port. `docs/architecture.md` says what each does.
 
-use super::jobs::{left_behind, publication, sole_sessions};
+use super::jobs::first_writes::FirstWrites;
+use super::jobs::{
+    acl_modes, broker_probes, closed_ports, host_limits, left_behind, publication, sole_sessions,
+};
 use crate::config::NodeConfig;
 use crate::controller::Notice;
 use crate::http_port;
+use crate::limits::PROBED_BROKERS_MAX;
+use crate::liveness::ProbeOptions;
 use crate::namesrv::min_broker_id::{self, MinBrokerIdNotice};
 use crate::namesrv::{event_log, notices};
+use crate::node::data_directory::Watches;
 use crate::node::peer_queries::Questions;
 use crate::node::{RunningNode, cluster_events};
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, Stream, StreamExt, stream};
 use raft::util::{Supervisor, join_all};
 use std::sync::Arc;
+use tokio::net::TcpListener;
 use tokio::sync::mpsc::Receiver;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -30,11 +37,14 @@ impl BackgroundTasks {
         Self { supervisor: node.supervisor().clone(), tasks: Vec::new() }
     }
 
+    /// Starts the tasks of every node, also a simulated one. The probes of brokers may open `spare_files`.
     pub(super) fn of_node(
         running: &RunningNode,
         config: &NodeConfig,
         questions: Questions,
         outbox: Option<Outbox>,
+        spare_files: usize,
+        upstream: Option<impl Future<Output = ()> + Send + 'static>,
     ) -> Self {
         let (node, service) = (&running.node, Arc::clone(&running.service));
         let (min_broker_ids, following) =
@@ -60,15 +70,53 @@ impl BackgroundTasks {
         let (controller, brokers) = (Arc::clone(&running.service.controller), Arc::clone(&running.brokers));
         tasks.spawn("questions to brokers", async move { controller.question_brokers(&*brokers).await });
         // Only the first call returns them, and this is it.
-        let Some(mut roles) = running.service.take_role_notices() else { return tasks };
-        if let Some(outbox) = outbox {
-            tasks.spawn("outbox", outbox(min_broker_ids, roles));
-            return tasks;
+        match (running.service.take_role_notices(), outbox) {
+            (Some(roles), Some(outbox)) => tasks.spawn("outbox", outbox(min_broker_ids, roles)),
+            (Some(mut roles), None) => {
+                let roles = stream::poll_fn(move |cx| roles.poll_recv(cx));
+                let min_broker_ids = min_broker_id::all_requests(min_broker_ids);
+                tasks.spawn_sender(
+                    "min-broker-id",
+                    min_broker_ids,
+                    &running.counters.notices,
+                    running,
+                    config,
+                );
+                tasks.spawn_sender("role", roles, &running.counters.role_notices, running, config);
+            }
+            (None, _) => {}
         }
-        let roles = stream::poll_fn(move |cx| roles.poll_recv(cx));
-        let min_broker_ids = min_broker_id::all_requests(min_broker_ids);
-        tasks.spawn_sender("min-broker-id", min_broker_ids, &running.counters.notices, running, config);
-        tasks.spawn_sender("role", roles, &running.counters.role_notices, running, config);
+        if !config.probe_timeout.is_zero() {
+            let targets_max = (spare_files / broker_probes::FILES_PER_TARGET).min(PROBED_BROKERS_MAX);
+            let options = ProbeOptions { timeout: config.probe_timeout, targets_max };
+            tasks.spawn("broker probes", broker_probes::start(running.clone(), options));
+            tasks.spawn("closed ports", closed_ports::keep_dialing(running.clone(), targets_max));
+        }
+        if let Some(following) = upstream {
+            tasks.spawn_finite("upstream addresses", following);
+        }
+        tasks
+    }
+
+    /// Starts the tasks that need a real machine's files and sockets.
+    pub(super) fn of_machine(
+        running: &RunningNode,
+        config: NodeConfig,
+        first_writes: FirstWrites,
+        watches: Watches,
+        http: Option<TcpListener>,
+    ) -> Self {
+        let mut tasks = Self::new(&running.node);
+        tasks.spawn("ACL modes", acl_modes::watch(running.clone(), first_writes.lines()));
+        tasks.spawn("host limits", host_limits::watch(running.clone(), config.data.clone()));
+        tasks.spawn_finite("first writes", first_writes.write(running.clone()));
+        tasks.spawn("disk space", watches.space);
+        tasks.spawn_finite("data files", watches.files);
+        let own_address = own_peer_address(running, &config);
+        tasks.spawn_finite("credentials", Arc::clone(&running.credentials).follow(own_address));
+        if let Some(http) = http {
+            tasks.spawn("HTTP port", http_port::serve(http, running.clone(), config));
+        }
         tasks
     }
 
@@ -78,11 +126,7 @@ impl BackgroundTasks {
     }
 
     /// Starts a task that may finish its work.
-    pub(super) fn spawn_finite(
-        &mut self,
-        name: &'static str,
-        task: impl Future<Output = ()> + Send + 'static,
-    ) {
+    fn spawn_finite(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         self.tasks.push(AbortOnDropHandle::new(tokio::spawn(self.supervisor.finite(name, task.boxed()))));
     }
 
@@ -116,5 +160,17 @@ impl BackgroundTasks {
     pub(super) async fn stop(&mut self) {
         self.abort();
         join_all(self.tasks.drain(..)).await;
+    }
+}
+
+/// This node's address in `members`, falling back to the cluster's membership.
+fn own_peer_address(running: &RunningNode, config: &NodeConfig) -> impl Fn() -> Option<String> + use<> {
+    let node = running.node.clone();
+    let id = config.node_id;
+    let listed = config.members.iter().find(|member| member.id == id).cloned();
+    move || {
+        let recorded =
+            || node.status().members.into_iter().map(|known| known.member).find(|member| member.id == id);
+        listed.clone().or_else(recorded).map(|member| member.address)
     }
 }

@@ -15,7 +15,6 @@ use std::io::ErrorKind;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 use storage::cluster_version::Feature;
-use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 /// How long a start waits for a node on the same data directory. A graceful stop takes up to about half of that.
@@ -105,7 +104,8 @@ impl Launch {
         }
     }
 
-    /// Like [`super::run`]. `open_files` is the process's open-file limit.
+    /// Runs the node until `shutdown` resolves, or a task or the disk fails. Calls `started` once all components are
+    /// running. `open_files` is the process's open-file limit.
     pub(crate) async fn run(
         self,
         listeners: Listeners,
@@ -122,9 +122,13 @@ impl Launch {
         if let Some(warning) = fit_open_files(&mut node, open_files)? {
             tracing::warn!("{warning}");
         }
-        let (sender, running) = oneshot::channel::<RunningNode>();
-        let as_client = async {
-            let Ok(running) = running.await else { return Ok(()) };
+        let node = Box::pin(super::start(host, node, credentials, listeners)).await?;
+        let running = node.running().clone();
+        let http = running.http_address.map_or_else(|| "-".to_owned(), |a| a.to_string());
+        tracing::info!(address = %running.address, peers = %running.peer_address, %http, "running");
+        started(&running);
+
+        let as_client = Box::pin(async move {
             if let Some(replacement) = replacement {
                 replacement.finish(&running).await?;
             }
@@ -132,22 +136,16 @@ impl Launch {
                 old_nameservers.adopt(&running).await;
             }
             Ok(())
-        };
+        });
         let mut result = Ok(());
         let shutdown = async {
             tokio::select! {
                 biased;
                 () = shutdown => {}
-                Err(error) = Box::pin(as_client) => result = Err(error),
+                Err(error) = as_client => result = Err(error),
             }
         };
-        let started = |running: &RunningNode| {
-            drop(sender.send(running.clone()));
-            let http = running.http_address.map_or_else(|| "-".to_owned(), |a| a.to_string());
-            tracing::info!(address = %running.address, peers = %running.peer_address, %http, "running");
-            started(running);
-        };
-        super::run_on(host, node, credentials, listeners, Box::pin(shutdown), started).await?;
+        node.run_until(shutdown).await?;
         tracing::info!("stopped");
         result
     }

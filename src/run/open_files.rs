@@ -87,7 +87,7 @@ fn spare_of(config: &NodeConfig, files: u64) -> usize {
     let left = usize::try_from(files.saturating_sub(reserved_files(config))).unwrap_or(usize::MAX);
     let limits =
         [config.server.limits.connections, config.http_connections_max, config.notice_connections_max];
-    // A caller of `run` may not have fitted the limits.
+    // A test may not have fitted the limits.
     limits.into_iter().try_fold(left, usize::checked_sub).unwrap_or(left / 4)
 }
 

@@ -67,29 +67,35 @@ pub(super) async fn stop(child: &mut Child, by: Signal) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns whether this process is a [`ChildNode`].
-pub(crate) fn is_child() -> bool {
-    std::env::var_os(CHILD_VARIABLE).is_some()
+/// The `dev` or `chaos` that has started this process as a [`ChildNode`].
+pub(crate) struct Parent {
+    /// Empty if the data stays.
+    temporary: OsString,
 }
 
-/// Returns whether this process is a [`ChildNode`], with a `temporary` directory.
-pub(crate) fn has_temporary_data() -> bool {
-    std::env::var_os(CHILD_VARIABLE).is_some_and(|directory| !directory.is_empty())
-}
+impl Parent {
+    pub(crate) fn of_this_process() -> Option<Self> {
+        std::env::var_os(CHILD_VARIABLE).map(|temporary| Self { temporary })
+    }
 
-/// In a [`ChildNode`], starts a thread that exits once the parent is gone.
-pub(crate) fn exit_with_parent() {
-    let Some(temporary) = std::env::var_os(CHILD_VARIABLE) else { return };
-    // A paused node must run to notice.
-    #[cfg(target_os = "linux")]
-    let _best_effort = rustix::process::set_parent_process_death_signal(Some(Signal::CONT));
-    std::thread::spawn(move || {
-        drop(io::copy(&mut io::stdin(), &mut io::sink()));
-        // A node that still runs may add a file while the directory is being emptied.
-        let is_refilled = |error: io::Error| error.kind() == io::ErrorKind::DirectoryNotEmpty;
-        while !temporary.is_empty() && std::fs::remove_dir_all(&temporary).is_err_and(is_refilled) {}
-        std::process::exit(1);
-    });
+    pub(crate) fn deletes_the_data(&self) -> bool {
+        !self.temporary.is_empty()
+    }
+
+    /// Starts a thread that ends this process once the parent is gone.
+    pub(crate) fn exit_with_it(&self) {
+        let temporary = self.temporary.clone();
+        // A paused node must run to notice.
+        #[cfg(target_os = "linux")]
+        let _best_effort = rustix::process::set_parent_process_death_signal(Some(Signal::CONT));
+        std::thread::spawn(move || {
+            drop(io::copy(&mut io::stdin(), &mut io::sink()));
+            // A node that still runs may add a file while the directory is being emptied.
+            let is_refilled = |error: io::Error| error.kind() == io::ErrorKind::DirectoryNotEmpty;
+            while !temporary.is_empty() && std::fs::remove_dir_all(&temporary).is_err_and(is_refilled) {}
+            std::process::exit(1);
+        });
+    }
 }
 
 pub(super) fn signal(child: &Child, signal: Signal) {

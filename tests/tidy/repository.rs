@@ -140,3 +140,18 @@ fn links_lead_from_the_readme_to_every_page_of_the_manual() {
         paths.filter(|path| path.starts_with("docs/") || path.starts_with("deploy/")).collect();
     assert_none("pages that no link leads to", &offenders);
 }
+
+#[test]
+fn architecture_page_names_every_task() {
+    let read = |path: &str| std::fs::read_to_string(root().join(path)).unwrap();
+    let page = read("docs/architecture.md");
+    for path in ["src/run/background.rs", "raft/src/node/assemble.rs"] {
+        let source = read(path);
+        let calls =
+            ["spawn(", "spawn_finite(", "spawn_lasting("].iter().flat_map(|call| source.split(call).skip(1));
+        let names: Vec<_> =
+            calls.filter_map(|call| call.trim_start().strip_prefix('"')?.split('"').next()).collect();
+        let missing: Vec<_> = names.iter().filter(|name| !page.contains(&format!("`{name}`"))).collect();
+        assert!(!names.is_empty() && missing.is_empty(), "{path}: {missing:?}");
+    }
+}

@@ -3,7 +3,7 @@
 
 use super::config;
 use crate::config::setting::{Group, Setting};
-use crate::config::{Config, Flags, java_keys, settings};
+use crate::config::{Config, java_keys, settings};
 use crate::namesrv::handlers::JAVA_PATHS;
 use std::fmt::Write;
 use std::path::Path;
@@ -106,7 +106,7 @@ fn without_effect(page: &mut String) {
 
 #[test]
 fn settings_page_is_up_to_date() {
-    let defaults = config(Flags::default(), "").unwrap();
+    let defaults = config("").unwrap();
     let mut page = INTRODUCTION.to_owned();
     node_settings(&mut page, &defaults);
     cluster_settings(&mut page);

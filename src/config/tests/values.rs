@@ -1,7 +1,7 @@
 //! Tests for tolerated variations in file encoding and value syntax.
 
 use super::{config, shown};
-use crate::config::{Config, Flags, PropertiesFile, parse_replicated};
+use crate::config::{Config, PropertiesFile, parse_replicated};
 use crate::util::text::{self, tests::saved_forms_with_comments};
 
 /// Returns all settings as `key=value`, and the warnings.
@@ -13,10 +13,10 @@ fn outcome(config: &Config) -> (Vec<String>, &[String]) {
 #[test]
 fn file_encoding_does_not_affect_settings() {
     let clean = "aclMode=enforce\nwriteNetworks=10.0.0.0/8\norderMessageEnable=true\ndataDirectory=/d/x\n";
-    let expected = config(Flags::default(), clean).unwrap();
+    let expected = config(clean).unwrap();
     for (form, bytes) in saved_forms_with_comments(clean) {
         let file = PropertiesFile::parse(&text::lines("ns.conf", &bytes).unwrap()).unwrap();
-        assert_eq!(outcome(&Config::new(Flags::default(), file).unwrap()), outcome(&expected), "{form}");
+        assert_eq!(outcome(&Config::new(file).unwrap()), outcome(&expected), "{form}");
     }
 }
 
@@ -30,7 +30,7 @@ fn case_and_full_width_punctuation_do_not_matter() {
         ("writeNetworks=10.0.0.1，10.0.0.2", "writeNetworks=10.0.0.1,10.0.0.2"),
         ("nodeId＝2\nmembers=1=a:1，2＝b:1", "nodeId=2\nmembers=1=a:1,2=b:1"),
     ] {
-        let [typed, clean] = [typed, clean].map(|text| config(Flags::default(), text).unwrap());
+        let [typed, clean] = [typed, clean].map(|text| config(text).unwrap());
         assert_eq!(outcome(&typed), outcome(&clean));
     }
 }
@@ -54,7 +54,7 @@ fn ambiguous_value_warns_with_its_line_and_effect() {
         ("productEnvName=\"a\"", "productEnvName=\"a\"", "includes quotes"),
         ("tls.server.keyPassword=\"sesame\"", "tls.server.keyPassword=(hidden)", "includes quotes"),
     ] {
-        let config = config(Flags::default(), &format!("\n{line}")).unwrap();
+        let config = config(&format!("\n{line}")).unwrap();
         let (settings, warnings) = outcome(&config);
         assert!(settings.iter().any(|setting| setting == effect), "{line}: {settings:?}");
         assert!(warnings[0].starts_with("ns.conf:2: ") && warnings[0].contains(warning), "{warnings:?}");
@@ -65,7 +65,7 @@ fn ambiguous_value_warns_with_its_line_and_effect() {
 #[test]
 fn commented_out_network_list_does_not_allow_everyone() {
     for line in ["writeNetworks=# 10.0.0.0/8", "writeNetworks=\"\""] {
-        let error = config(Flags::default(), line).unwrap_err();
+        let error = config(line).unwrap_err();
         assert!(error.starts_with("ns.conf:1: writeNetworks has only a comment or quotes"), "{error}");
     }
 }

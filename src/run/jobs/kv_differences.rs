@@ -31,7 +31,7 @@ const KEY_CHARS_MAX: usize = 100;
 type Differences = BTreeMap<(String, String), Option<String>>;
 
 /// A founder's view at the end of its import, before it lets clients change any entry.
-pub(in crate::run) struct Founding {
+pub(super) struct Founding {
     entries: Namespaces,
     table: Arc<RouteInfo>,
     later: Receiver<Arc<AppliedEntry>>,
@@ -39,7 +39,7 @@ pub(in crate::run) struct Founding {
 }
 
 impl Founding {
-    pub(in crate::run) fn new(running: &RunningNode, entries: Namespaces) -> Self {
+    pub(super) fn new(running: &RunningNode, entries: Namespaces) -> Self {
         let later = running.node.entries();
         Self { entries, table: running.node.table(), later, ends: Instant::now() + FOUNDING_TIME }
     }
@@ -71,12 +71,7 @@ impl Founding {
 }
 
 /// Runs until the task is dropped.
-pub(in crate::run) async fn watch(
-    running: &RunningNode,
-    path: &Path,
-    data: &Path,
-    mut founding: Option<Founding>,
-) {
+pub(super) async fn watch(running: &RunningNode, path: &Path, data: &Path, mut founding: Option<Founding>) {
     running.catch_up().await;
     let mut watch = Watch::new(running, path, data).await;
     let entries = watch.compare_if_changed().await;

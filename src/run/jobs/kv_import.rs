@@ -23,13 +23,13 @@ pub(super) fn is_import(origin: &Origin) -> bool {
 }
 
 /// Records that the import is due. This must precede the bootstrap, so that a crash after it cannot lose the entries.
-pub(in crate::run) async fn begin(data: &Path) -> Result<(), RunError> {
+pub(super) async fn begin(data: &Path) -> Result<(), RunError> {
     let written = replace_file(data, KV_PENDING_FILE, Vec::new()).await;
     written.map_err(|error| RunError::Failed(format!("cannot write in {}: {error}", data.display())))
 }
 
 /// Returns whether this node is a founder. One that has joined a cluster adds nothing.
-pub(in crate::run) async fn run(running: &RunningNode, path: &Path, import: &KvImport, data: &Path) -> bool {
+pub(super) async fn run(running: &RunningNode, path: &Path, import: &KvImport, data: &Path) -> bool {
     running.catch_up().await;
     let is_founder = running.node.is_founder().await;
     let (pending, imported) = (data.join(KV_PENDING_FILE), data.join(KV_IMPORTED_FILE));

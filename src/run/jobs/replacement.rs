@@ -256,7 +256,7 @@ mod tests {
         for (key, value) in [("podName", "ns-2"), ("members", "3=pod3:1"), ("bindAddress", "127.0.0.1")] {
             file.put(key, value, String::new());
         }
-        let config = Config::new(Default::default(), file).unwrap();
+        let config = Config::new(file).unwrap();
         Replacement::of(&config, &Identity::default(), &Credentials::unencrypted()).unwrap().unwrap()
     }
 

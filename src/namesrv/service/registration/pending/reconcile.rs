@@ -5,13 +5,13 @@ use crate::liveness::Strength;
 use crate::namesrv::handlers::replies;
 use crate::namesrv::service::proposer::refuse_late;
 use crate::namesrv::service::registration::decision::{Situation, Step, decide};
-use crate::namesrv::service::registration::parsed::ParsedRegistration;
+use crate::namesrv::service::registration::parsed::{Comparison, ParsedRegistration};
 use crate::namesrv::service::registration::topic_check::TopicCheck;
 use crate::namesrv::service::tally::Count;
 use crate::remoting::protocol::Reply;
 use raft::RequestError;
 use std::sync::Arc;
-use storage::command::{Change, ClusterEvent, Registration};
+use storage::command::{Change, ClusterEvent, Name, Registration};
 use storage::deliberate_bug::Bug;
 use storage::route_info::RegistrationCheck;
 use storage::{Outcome, Position};
@@ -33,18 +33,8 @@ impl PendingRegistration {
         let (mut at_leader, mut has_invalidated) = (None, false);
         loop {
             let comparison = self.received.compare(&self.registrar, parsed).await?;
-            let (version, mut topic_check) = (comparison.version, comparison.topic_check);
-            let Count { tally, unlisted, unmapped, kept, keeps_the_rest } =
-                self.count(topic_check, parsed).await?;
-            if keeps_the_rest && comparison.check == RegistrationCheck::Unchanged {
-                // Another tally would end the same way until the body or the group changes.
-                topic_check.lacks_topics = false;
-                self.received.remember_digest(&self.registrar, version, topic_check);
-            }
-            let kept = if topic_check.lists_all { Some(Vec::new()) } else { kept };
-            let data_version = parsed.registration().data_version;
-            self.conclusion = Conclusion { topic_check, tally, kept, data_version, is_late: false };
-            self.has_restored_topic |= topic_check.restores_topic;
+            let version = comparison.version;
+            let (unlisted, unmapped) = self.find_unlisted_topics(&comparison, parsed).await?;
             let is_drop_due = !unlisted.is_empty() || !unmapped.is_empty();
             let step = decide(
                 comparison,
@@ -106,6 +96,28 @@ impl PendingRegistration {
                 }
             }
         }
+    }
+
+    /// Counts the registration, and records what it shows about the master's topics. Returns the topics that the master
+    /// no longer has, and those whose mappings it no longer has.
+    async fn find_unlisted_topics(
+        &mut self,
+        comparison: &Comparison,
+        parsed: &Arc<ParsedRegistration>,
+    ) -> Result<(Vec<Name>, Vec<Name>), Reply> {
+        let mut topic_check = comparison.topic_check;
+        let Count { tally, unlisted, unmapped, kept, keeps_the_rest } =
+            self.count(topic_check, parsed).await?;
+        if keeps_the_rest && comparison.check == RegistrationCheck::Unchanged {
+            // Another tally would end the same way until the body or the group changes.
+            topic_check.lacks_topics = false;
+            self.received.remember_digest(&self.registrar, comparison.version, topic_check);
+        }
+        let kept = if topic_check.lists_all { Some(Vec::new()) } else { kept };
+        let data_version = parsed.registration().data_version;
+        self.conclusion = Conclusion { topic_check, tally, kept, data_version, is_late: false };
+        self.has_restored_topic |= topic_check.restores_topic;
+        Ok((unlisted, unmapped))
     }
 
     async fn count(&self, topic_check: TopicCheck, parsed: &Arc<ParsedRegistration>) -> Result<Count, Reply> {

@@ -17,7 +17,7 @@ pub use crate::run::assembly::{Assembled, Parts};
 pub use crate::run::background::Outbox;
 pub use crate::security::{access, credentials};
 
-use crate::config::given_settings::{GivenSettings, News};
+use crate::config::given_settings::{News, OwnSettings};
 use crate::controller::{Caller, Order, StatusQuery};
 use crate::http_port::fleet;
 use crate::run::Host;
@@ -81,7 +81,7 @@ pub async fn assemble(config: &NodeConfig, parts: Parts<impl ClientPort>) -> Res
 
 /// Reports the cluster settings that a node has just started with, as `serve` does.
 pub async fn report_settings(running: RunningNode, lines: Lines) {
-    let given = GivenSettings { news: News::FirstRecord(lines.clone()), lines, invalid: Vec::new() };
+    let given = OwnSettings { news: News::FirstRecord(lines.clone()), lines, invalid: Vec::new() };
     given_settings::bring_in(&running, None, given).await;
 }
 

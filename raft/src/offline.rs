@@ -94,8 +94,8 @@ impl NewCluster {
         if !Bug::RestoreTrustsBackup.is_on() {
             table.mark_controller_restored(revision.index);
         }
-        let restored = ClusterEvent::Restored { revision: table.revision().map_or(0, |id| id.index) };
-        let change = Change::RecordClusterEvent(Box::new(restored));
+        let restored = ClusterEvent::Restored { revision: table.applied_index() };
+        let change = Change::ClusterAction(Box::new(restored));
         let origin = Origin { node: id, unix_ms, ..Origin::default() };
         // The state keeps its cluster version, so that the release that wrote it can still open it.
         let record = table.check_version(&change).is_ok().then_some(Command { origin, change });

@@ -8,6 +8,7 @@ use crate::api::{AccessChange, AccessSetting, routes};
 use crate::config::upstream::ENVIRONMENT_KEY;
 use crate::config::{parse_access, parse_replicated, read_replicated};
 use crate::remoting::protocol::ReadMode;
+use crate::remoting::protocol::properties;
 use crate::remoting::wire::codes::request;
 use clap::Subcommand;
 use serde_json::json;
@@ -302,12 +303,6 @@ struct Changed {
     to: String,
 }
 
-/// Formats a properties file. Escapes everything but printable ASCII, so that any value round-trips.
 fn properties_text(settings: &Pairs) -> String {
-    let escape = |unit: u16| match u8::try_from(unit) {
-        Ok(byte) if byte.is_ascii_graphic() && byte != b'\\' => char::from(byte).to_string(),
-        _ => format!("\\u{unit:04x}"),
-    };
-    let escaped = |value: &str| value.encode_utf16().map(escape).collect::<String>();
-    settings.iter().map(|(key, value)| format!("{key}={}\n", escaped(value))).collect()
+    properties::write_ascii(settings.iter().map(|(key, value)| (key.as_str(), value.as_str())))
 }

@@ -15,7 +15,7 @@ pub(crate) const COMPARED_KEYS: [&str; 2] = ["configBlackList", "tls.server.mode
 
 /// What a node was given at this start.
 #[derive(Debug, Clone)]
-pub(crate) struct GivenSettings {
+pub(crate) struct OwnSettings {
     /// The cluster settings, and the [`COMPARED_KEYS`].
     pub(crate) lines: Lines,
     /// The keys with an invalid value, and the error for each.
@@ -23,7 +23,7 @@ pub(crate) struct GivenSettings {
     pub(crate) news: News,
 }
 
-impl GivenSettings {
+impl OwnSettings {
     /// Refuses an invalid value that differs from the `earlier` one. Java starts with such a value, so a file that
     /// comes from there may have it.
     pub(crate) fn check_edits(&self, earlier: &Lines) -> Result<(), String> {

@@ -58,7 +58,7 @@ use crate::util::address::is_loopback;
 use crate::util::text;
 use address::{check_distinct, offset_port};
 use file::Property;
-use given_settings::{COMPARED_KEYS, GivenSettings, News};
+use given_settings::{COMPARED_KEYS, News, OwnSettings};
 use raft::{Member, NodeId};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -372,7 +372,7 @@ impl Config {
         let is_reported = |key| self.given_access.contains(&key) || COMPARED_KEYS.contains(&key);
         let reported = settings().filter(|setting| is_reported(setting.key));
         lines.extend(reported.map(|setting| (setting.key.into(), setting.get(self).into())));
-        let given = GivenSettings { lines, invalid, news };
+        let given = OwnSettings { lines, invalid, news };
         if let News::Edits { earlier, .. } = &given.news {
             given.check_edits(earlier)?;
         }

@@ -51,7 +51,7 @@ pub struct NodeConfig {
     /// The entries of Java's KV file, for a new cluster.
     pub(crate) java_kv_file: Option<Arc<JavaKvFile>>,
     /// The cluster settings that this node was given.
-    pub(crate) given_settings: Option<super::given_settings::GivenSettings>,
+    pub(crate) given_settings: Option<super::given_settings::OwnSettings>,
     /// Settings of this node that code 319 reports and code 318 does not change.
     pub settings: NodeSettings,
     /// All settings of this node, as `serve -p` prints them.

@@ -431,7 +431,7 @@ impl Controller {
         let mut counter = None;
         if let GroupChange::MasterElected(election) = &change {
             counter = self.counters.elections.get(election.reason as usize);
-            let revision = table.revision().map_or(0, |last| last.index);
+            let revision = table.applied_index();
             group.notes.elected = Some(Decided { revision, unix_ms: origin.unix_ms });
             if election.is_unclean {
                 group.unclean_unix_ms = Some(origin.unix_ms);

@@ -16,7 +16,7 @@ use storage::RouteInfo;
 use storage::command::Name;
 use storage::directives::Directive;
 use storage::outcome::Event;
-use storage::route_info::{AuditRecord, Section};
+use storage::route_info::{ChangeRecord, Section};
 
 /// The number of broker names that the sentence about a topic lists.
 const LISTED_BROKERS_MAX: usize = 3;
@@ -120,7 +120,7 @@ impl HistoryView {
         limit: usize,
         concerns: impl Fn(&Event) -> bool,
     ) -> Self {
-        let mut records: Vec<&AuditRecord> = table.history();
+        let mut records: Vec<&ChangeRecord> = table.history();
         records.retain(|record| concerns(&record.event));
         add_topic_details(table, &mut records, |_, event| concerns(event));
         Self::of_records(table, sections, about, now, limit, records)
@@ -132,7 +132,7 @@ impl HistoryView {
         about: String,
         now: Result<String, String>,
         limit: usize,
-        records: Vec<&AuditRecord>,
+        records: Vec<&ChangeRecord>,
     ) -> Self {
         let handovers = Handovers::among(&table.history());
         let left_out = records.len().saturating_sub(limit);
@@ -155,13 +155,13 @@ impl HistoryView {
 /// the topics and events that are `is_wanted`.
 pub(super) fn add_topic_details<'a>(
     table: &'a RouteInfo,
-    records: &mut Vec<&'a AuditRecord>,
+    records: &mut Vec<&'a ChangeRecord>,
     is_wanted: impl Fn(&str, &Event) -> bool,
 ) {
     let is_detailed: BTreeSet<_> =
         records.iter().filter(|record| names(&record.event).0.is_some()).map(|record| record.at).collect();
     let details = table
-        .audit()
+        .change_feed()
         .filter(|record| names(&record.event).0.is_some_and(|topic| is_wanted(topic, &record.event)));
     records.extend(details.filter(|record| !is_detailed.contains(&record.at)));
     records.sort_by_key(|record| record.at);
@@ -171,7 +171,7 @@ impl RecordView {
     /// Like [`RecordView::new`], with the cause of a topic's removal if `table` shows it.
     pub(crate) fn in_table(
         table: &RouteInfo,
-        record: &AuditRecord,
+        record: &ChangeRecord,
         handovers: &Handovers<'_>,
     ) -> Option<Self> {
         let mut view = Self::new(record, handovers)?;
@@ -192,7 +192,7 @@ impl RecordView {
         Some(view)
     }
 
-    pub(crate) fn new(record: &AuditRecord, handovers: &Handovers<'_>) -> Option<Self> {
+    pub(crate) fn new(record: &ChangeRecord, handovers: &Handovers<'_>) -> Option<Self> {
         let (topic, broker) = names(&record.event);
         let (kind, what) = describe(&record.event)?;
         Some(Self {
@@ -219,12 +219,13 @@ impl<'a> Subject<'a> {
     pub(super) fn new(table: &RouteInfo, name: &'a str) -> Self {
         let now =
             table.topic_row(name).into_iter().flat_map(|topic| topic.queues()).map(|(broker, _)| broker);
-        let before = table.audit().chain(table.history_section(Section::Topics)).filter_map(|record| {
-            match names(&record.event) {
-                (Some(topic), Some(broker)) if **topic == *name => Some(broker),
-                _ => None,
-            }
-        });
+        let before =
+            table.change_feed().chain(table.history_section(Section::Topics)).filter_map(
+                |record| match names(&record.event) {
+                    (Some(topic), Some(broker)) if **topic == *name => Some(broker),
+                    _ => None,
+                },
+            );
         Self { name, hosting_brokers: now.chain(before).cloned().collect() }
     }
 

@@ -40,12 +40,8 @@ impl Relayed {
             | Lookup::BrokerClaims {}
             | Lookup::LockedOutClients(..) => self.caller.role(table) == Some(Role::Operator),
         };
-        is_admitted_here || self.revision >= revision_of(table)
+        is_admitted_here || self.revision >= table.applied_index()
     }
-}
-
-fn revision_of(table: &RouteInfo) -> u64 {
-    table.revision().map_or(0, |id| id.index)
 }
 
 /// Why a member's part of a response is missing.
@@ -73,7 +69,7 @@ pub(super) async fn look_up(
         serde_json::to_vec(&Relayed {
             lookup: lookup.clone(),
             caller: caller.clone(),
-            revision: revision_of(&table),
+            revision: table.applied_index(),
         })
     } else {
         serde_json::to_vec(lookup)

@@ -6,7 +6,8 @@ use super::disconnects::{Disconnects, is_current};
 use super::guard::Guard;
 use super::leases::{Lease, Leases};
 use super::messages::{
-    BrokerCondition, End, FullReport, LeaderAnswer, Probe, Report, SessionChange, SessionReport, TableStatus,
+    BrokerCondition, End, FullReport, LeaderAnswer, Report, SessionChange, SessionCheck, SessionReport,
+    TableStatus,
 };
 use super::nodes::Nodes;
 use super::removals::Removals;
@@ -25,10 +26,6 @@ use storage::{Change, RouteInfo};
 const PROPOSE_AGAIN_AFTER: Duration = Duration::from_millis(250);
 /// How often to check whether the guard can end.
 const REVIEW_EVERY: Duration = Duration::from_secs(1);
-
-pub(super) fn applied_index(table: &RouteInfo) -> u64 {
-    table.revision().map_or(0, |id| id.index)
-}
 
 /// The leader of one term. Methods that take the table require a valid quorum lease.
 #[derive(Debug, Default)]
@@ -54,7 +51,7 @@ impl Leader {
         for (key, live) in table.live_brokers() {
             leader.leases.grant(now.in_service, key, live);
         }
-        // The leader does not report to or probe itself.
+        // The leader does not report to itself, or check its own sessions.
         leader.nodes.view(now, node_id).reachable = true;
         leader
     }
@@ -84,7 +81,7 @@ impl Leader {
     /// Records that a node received a heartbeat `idle_ms` ago. Returns whether the broker has a lease.
     pub(super) fn heartbeat(&mut self, now: Now, node: NodeId, broker: &BrokerKey, idle_ms: u64) -> bool {
         let at = now.before(idle_ms);
-        if self.disconnects.is_settled_by(broker, at)
+        if self.disconnects.is_dismissed_by(broker, at)
             && self.nodes.view(now, node).sessions.get(broker) == Some(&Strength::Strong)
         {
             self.disconnects.vouch(now, node, broker, &mut self.nodes);
@@ -106,20 +103,20 @@ impl Leader {
             _ => None,
         };
         match change {
-            // A weak session delays a removal but does not settle the disconnect: it may have opened earlier
+            // A weak session delays a removal but does not dismiss the disconnect: it may have opened earlier
             // and merely been reported later.
             SessionChange::Opened(_, Strength::Weak) => {}
             SessionChange::Opened(broker, Strength::Strong) => {
                 self.disconnects.vouch(now, node, &broker, &mut self.nodes);
             }
             SessionChange::Ended(broker, _, End::ByNode) => {
-                self.disconnects.settle(now, &broker, &mut self.nodes);
+                self.disconnects.dismiss(now, &broker, &mut self.nodes);
             }
-            SessionChange::Ended(broker, _, End::ByPeer) => self.disconnects.probe_again(broker),
+            SessionChange::Ended(broker, _, End::ByPeer) => self.disconnects.check_again(broker),
             // Other sessions only delay the removal, because they may be closing at the same moment.
             SessionChange::Ended(broker, _, End::Disconnect(incarnation)) => {
-                // The node must not mistake the settlement of an earlier disconnect for this one.
-                view.settled.remove(&broker);
+                // The node must not mistake the dismissal of an earlier disconnect for this one.
+                view.dismissed.remove(&broker);
                 self.disconnects.set(now, node, broker, incarnation.max(vouched.unwrap_or_default()));
             }
         }
@@ -147,8 +144,8 @@ impl Leader {
         }
         let first = view.process.is_none();
         self.leases.extend(now.in_service, view.accept(now, &report));
-        if let Some(probe) = report.probe.filter(|probe| probe.term == self.term) {
-            view.probe_answered = view.probe_answered.max(probe.number);
+        if let Some(check) = report.check.filter(|check| check.term == self.term) {
+            view.check_answered = view.check_answered.max(check.number);
         }
         match report.sessions {
             SessionReport::Full(full) => self.replace(now, from, &full, first),
@@ -175,18 +172,18 @@ impl Leader {
     /// Builds the reply to an accepted report.
     pub(super) fn answer(&mut self, to: NodeId, brokers: &[BrokerKey], table: &RouteInfo) -> LeaderAnswer {
         let statuses = brokers.iter().map(|key| (key.clone(), self.removals.status(table, key))).collect();
-        let settled = self.nodes.take_settled(to);
-        LeaderAnswer { term: self.term, applied: applied_index(table), statuses, settled }
+        let dismissed = self.nodes.take_dismissed(to);
+        LeaderAnswer { term: self.term, applied: table.applied_index(), statuses, dismissed }
     }
 
     /// Returns the status for a REGISTER on this node, or `None` while the broker's removal is in flight.
     pub(super) fn confirm(&self, table: &RouteInfo, broker: &BrokerKey) -> Option<RegistrationStatus> {
-        self.removals.status(table, broker).confirmed(self.term, applied_index(table))
+        self.removals.status(table, broker).confirmed(self.term, table.applied_index())
     }
 
-    /// Returns the newest probe, which is sent once to every other member.
-    pub(super) fn probe(&self) -> Option<Probe> {
-        self.disconnects.probe.map(|(number, _)| Probe { term: self.term, number })
+    /// Returns the newest session check, which is sent once to every other member.
+    pub(super) fn check(&self) -> Option<SessionCheck> {
+        self.disconnects.check.map(|(number, _)| SessionCheck { term: self.term, number })
     }
 
     /// Returns the changes to propose. They are derived from the current state, so a failed proposal is
@@ -228,7 +225,7 @@ impl Leader {
     /// Returns the leases of brokers that have disconnected or expired.
     fn gone(&mut self, now: Now, table: &RouteInfo, guard: &Guard) -> Vec<Lease> {
         let Self { disconnects, leases, removals, .. } = self;
-        let applied = applied_index(table);
+        let applied = table.applied_index();
         disconnects.pending.retain(|key, pending| is_current(table, applied, key, pending.incarnation));
         let is_registered = |key: &BrokerKey, at| removals.status(table, key) == TableStatus::Registered(at);
         // A broker held by the guard is removed only by timeout, whatever the other nodes report.

@@ -22,8 +22,8 @@ const WHAT: &str = "liveness message";
 pub(super) enum Message {
     /// The next part of the sender's stream to the leader.
     Report(Report),
-    /// The leader asks for an immediate report, built after this probe is received.
-    Probe(Probe),
+    /// The leader asks for an immediate report, built after this session check is received.
+    SessionCheck(SessionCheck),
     /// The sender has no leader, and checks whether this voter is reachable.
     Ping,
     /// The sender asks the leader for the idle times of all brokers.
@@ -80,7 +80,7 @@ pub(super) enum BrokerCondition {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Reply {
     Report(ReportAnswer),
-    /// Acknowledges a probe or a ping.
+    /// Acknowledges a session check or a ping.
     Received,
     /// Milliseconds since each broker's last heartbeat. Only the leader sends this.
     IdleTimes(Vec<(BrokerKey, u64)>),
@@ -101,8 +101,8 @@ pub(super) struct Report {
     /// The random id of the sending process.
     pub(super) process: u64,
     pub(super) sequence: u64,
-    /// The receiver's newest probe that the sender had seen when it built this report.
-    pub(super) probe: Option<Probe>,
+    /// The receiver's newest session check that the sender had seen when it built this report.
+    pub(super) check: Option<SessionCheck>,
     pub(super) sessions: SessionReport,
     /// Brokers that sent a heartbeat, with the milliseconds since then.
     pub(super) heartbeats: Vec<(BrokerKey, u64)>,
@@ -110,9 +110,9 @@ pub(super) struct Report {
     pub(super) confirm: Vec<BrokerKey>,
 }
 
-/// A leader's probe, numbered within its term.
+/// A leader's session check, numbered within its term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Probe {
+pub(super) struct SessionCheck {
     pub(super) term: u64,
     pub(super) number: u64,
 }
@@ -134,7 +134,7 @@ pub(super) struct FullReport {
     /// Brokers that no longer have a session, each with the milliseconds since its last heartbeat and whether
     /// the peer closed the last session.
     pub(super) departed: Vec<(BrokerKey, u64, bool)>,
-    /// Disconnects that no leader has settled yet, each with the registration that the session belonged to.
+    /// Disconnects that no leader has dismissed yet, each with the registration that the session belonged to.
     pub(super) disconnects: Vec<(BrokerKey, Position)>,
 }
 
@@ -175,7 +175,7 @@ pub(super) struct LeaderAnswer {
     /// registered.
     pub(super) statuses: Vec<(BrokerKey, TableStatus)>,
     /// Disconnects that the reporter can drop, because the broker has another session or registration.
-    pub(super) settled: Vec<BrokerKey>,
+    pub(super) dismissed: Vec<BrokerKey>,
 }
 
 /// A broker's status in the leader's table.
@@ -229,14 +229,14 @@ mod tests {
     fn golden_bytes() {
         let broker = BrokerKey { cluster: "c".into(), address: "a:1".into() };
         let at = Position { index: 300, number: 1 };
-        let probe = Probe { term: 9, number: 4 };
+        let check = SessionCheck { term: 9, number: 4 };
         let report = |sessions| {
             let heartbeats = vec![(broker.clone(), 250)];
             let confirm = vec![broker.clone()];
             Message::Report(Report {
                 process: 7,
                 sequence: 2,
-                probe: Some(probe),
+                check: Some(check),
                 sessions,
                 heartbeats,
                 confirm,
@@ -287,7 +287,7 @@ mod tests {
                 "0103070702010904000001016303613a31fa01016303613a3103016303613a3102fb2c0101016303623a3103016303633a3104fa",
             ),
             (Message::Unconnected(vec![broker.clone()]), "01030b01016303613a31"),
-            (Message::Probe(probe), "0103010904"),
+            (Message::SessionCheck(check), "0103010904"),
             (Message::Ping, "010302"),
             (Message::IdleTimes, "010303"),
             (Message::SoleSessions, "010308"),
@@ -304,7 +304,7 @@ mod tests {
         }
         let statuses = [TableStatus::Registered(at), TableStatus::NotRegistered, TableStatus::Removing];
         let statuses = statuses.map(|status| (broker.clone(), status)).to_vec();
-        let leader = LeaderAnswer { term: 5, applied: 6, statuses, settled: vec![broker.clone()] };
+        let leader = LeaderAnswer { term: 5, applied: 6, statuses, dismissed: vec![broker.clone()] };
         let cases = [
             (
                 Reply::Report(ReportAnswer { accepted: true, leader: Some(leader) }),

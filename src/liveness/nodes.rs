@@ -12,7 +12,7 @@ use storage::Position;
 use storage::route_info::BrokerKey;
 
 /// A node counts as reachable for this long after its last report. This also bounds the wait for its full
-/// report and for its answer to a probe.
+/// report and for its answer to a session check.
 pub(super) const REACHABLE_FOR: Duration = Duration::from_secs(1);
 /// How many of a node's previous processes are remembered, to recognize their late reports.
 const FORMER_PROCESSES: usize = 8;
@@ -34,12 +34,12 @@ pub(super) struct NodeView {
     votes: Option<bool>,
     /// Each broker's strongest session on the node.
     pub(super) sessions: BTreeMap<BrokerKey, Strength>,
-    /// For each strong session that has settled a disconnect: the registration that the disconnect named.
+    /// For each strong session that has dismissed a disconnect: the registration that the disconnect named.
     pub(super) vouched: BTreeMap<BrokerKey, Position>,
     pub(super) findings: Findings,
-    /// The node's disconnects that were settled since the last reply to it.
-    pub(super) settled: BTreeSet<BrokerKey>,
-    pub(super) probe_answered: u64,
+    /// The node's disconnects that were dismissed since the last reply to it.
+    pub(super) dismissed: BTreeSet<BrokerKey>,
+    pub(super) check_answered: u64,
 }
 
 impl NodeView {
@@ -75,9 +75,9 @@ impl NodeView {
         let Some(former) = former else { return Vec::new() };
         self.former.push_front((former, now.running + LATE_REPORTS));
         self.former.truncate(FORMER_PROCESSES);
-        self.settled.clear();
+        self.dismissed.clear();
         self.vouched.clear();
-        self.probe_answered = 0;
+        self.check_answered = 0;
         std::mem::take(&mut self.sessions).into_keys().collect()
     }
 
@@ -138,9 +138,9 @@ impl Nodes {
         lost
     }
 
-    /// Takes the settled disconnects, which the node may drop.
-    pub(super) fn take_settled(&mut self, node: NodeId) -> Vec<BrokerKey> {
-        self.views.get_mut(&node).into_iter().flat_map(|view| std::mem::take(&mut view.settled)).collect()
+    /// Takes the dismissed disconnects, which the node may drop.
+    pub(super) fn take_dismissed(&mut self, node: NodeId) -> Vec<BrokerKey> {
+        self.views.get_mut(&node).into_iter().flat_map(|view| std::mem::take(&mut view.dismissed)).collect()
     }
 
     /// Returns whether every voter has sent a full report or is unreachable.
@@ -164,10 +164,10 @@ impl Nodes {
         views.map(|(node, _)| *node)
     }
 
-    /// Returns whether every other member that is reachable or still expected to report has answered a probe.
+    /// Returns whether every other member that is reachable or still expected to report has answered a session check.
     pub(super) fn answered(&self, now: Now, number: u64) -> bool {
-        let probed = |view: &&NodeView| view.votes.is_some() && (view.reachable || view.is_awaited(now));
-        self.views.values().filter(probed).all(|view| view.probe_answered >= number)
+        let checked = |view: &&NodeView| view.votes.is_some() && (view.reachable || view.is_awaited(now));
+        self.views.values().filter(checked).all(|view| view.check_answered >= number)
     }
 
     pub(super) fn status(&self, now: Now) -> impl Iterator<Item = NodeStatus> {

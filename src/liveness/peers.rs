@@ -1,8 +1,8 @@
-//! Probes and pings the other members. Pings tell a leaderless node whether it still reaches a majority,
+//! Sends session checks and pings to the other members. Pings tell a leaderless node whether it still reaches a majority,
 //! which distinguishes an election from a partition.
 
 use super::clock::Now;
-use super::messages::{Message, Probe};
+use super::messages::{Message, SessionCheck};
 use raft::CONTACT_TIMEOUT;
 use raft::NodeId;
 use std::collections::BTreeMap;
@@ -24,11 +24,11 @@ pub(super) struct Peers {
 #[derive(Debug, Default)]
 pub(super) struct Peer {
     pub(super) votes: bool,
-    /// At most one probe or ping is in flight, so that none pile up for an unresponsive node.
+    /// At most one session check or ping is in flight, so that none pile up for an unresponsive node.
     pub(super) in_flight: bool,
     answered: Option<Duration>,
     ping_due: Duration,
-    probed: Option<Probe>,
+    checked: Option<SessionCheck>,
 }
 
 impl Peers {
@@ -61,14 +61,14 @@ impl Peers {
 }
 
 impl Peer {
-    /// Returns the next message for this peer: the newest probe if it has not been sent, or else a ping if
+    /// Returns the next message for this peer: the newest session check if it has not been sent, or else a ping if
     /// one is wanted and due.
-    pub(super) fn poll(&mut self, now: Now, probe: Option<Probe>, ping: bool) -> Option<Message> {
+    pub(super) fn poll(&mut self, now: Now, check: Option<SessionCheck>, ping: bool) -> Option<Message> {
         if self.in_flight {
             return None;
         }
-        let probed = std::mem::replace(&mut self.probed, probe);
-        let mut message = probe.filter(|_| probe != probed).map(Message::Probe);
+        let checked = std::mem::replace(&mut self.checked, check);
+        let mut message = check.filter(|_| check != checked).map(Message::SessionCheck);
         if message.is_none() && ping && self.votes && now.running >= self.ping_due {
             self.ping_due = now.running + PING_EVERY;
             message = Some(Message::Ping);
@@ -117,14 +117,14 @@ mod tests {
     }
 
     #[test]
-    fn newest_probe_is_sent_once_after_the_one_in_flight() {
+    fn newest_check_is_sent_once_after_the_one_in_flight() {
         let mut peer = Peer::default();
-        let probe = |number| Some(Probe { term: 7, number });
-        assert_eq!(peer.poll(now(0), probe(1), false), probe(1).map(Message::Probe));
-        assert_eq!(peer.poll(now(0), probe(2), false), None);
+        let check = |number| Some(SessionCheck { term: 7, number });
+        assert_eq!(peer.poll(now(0), check(1), false), check(1).map(Message::SessionCheck));
+        assert_eq!(peer.poll(now(0), check(2), false), None);
         peer.in_flight = false;
-        assert_eq!(peer.poll(now(0), probe(2), false), probe(2).map(Message::Probe));
+        assert_eq!(peer.poll(now(0), check(2), false), check(2).map(Message::SessionCheck));
         peer.in_flight = false;
-        assert_eq!(peer.poll(now(0), probe(2), false), None);
+        assert_eq!(peer.poll(now(0), check(2), false), None);
     }
 }

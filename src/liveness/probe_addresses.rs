@@ -29,7 +29,7 @@ pub(super) fn address_by_origin(
     this_node: NodeId,
     is_own: impl FnOnce(IpAddr) -> bool,
 ) -> Option<SocketAddr> {
-    let peer = socket_address(origin.peer.rsplit('@').next()?)?.ip();
+    let peer = origin.ip()?;
     probe_address(registered, peer, is_own).filter(|_| !peer.is_loopback() || origin.node == this_node)
 }
 

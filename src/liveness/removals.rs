@@ -20,7 +20,7 @@ pub(super) enum RemovalOutcome {
     Unknown(u64),
 }
 
-/// The removals that this leader has proposed in its term. Proposals from earlier terms are already settled,
+/// The removals that this leader has proposed in its term. Proposals from earlier terms are already decided,
 /// because a leader decides only after applying an entry from its own term, and that entry follows all of
 /// them.
 #[derive(Debug, Default)]
@@ -49,7 +49,7 @@ impl Removals {
     /// Returns whether a proposal may be made. Only one is in flight at a time, so later decisions are
     /// batched.
     pub(super) fn may_propose(&self, now: Duration) -> bool {
-        now >= self.not_before && self.brokers.values().all(|(_, settled_by)| settled_by.is_some())
+        now >= self.not_before && self.brokers.values().all(|(_, decided_by)| decided_by.is_some())
     }
 
     /// Records that these removals are being proposed in one entry.
@@ -62,20 +62,20 @@ impl Removals {
     pub(super) fn ended(&mut self, now: Duration, end: RemovalOutcome) {
         match end {
             RemovalOutcome::Applied(index) | RemovalOutcome::Unknown(index) => {
-                for (_, settled_by) in self.brokers.values_mut() {
-                    settled_by.get_or_insert(index);
+                for (_, decided_by) in self.brokers.values_mut() {
+                    decided_by.get_or_insert(index);
                 }
             }
             RemovalOutcome::Refused => {
                 self.not_before = now + PROPOSE_AGAIN_AFTER;
-                self.brokers.retain(|_, (_, settled_by)| settled_by.is_some());
+                self.brokers.retain(|_, (_, decided_by)| decided_by.is_some());
             }
         }
     }
 
-    /// Drops the removals that are settled now that the leases reflect the table up to `index`.
+    /// Drops the removals that are decided now that the leases reflect the table up to `index`.
     pub(super) fn applied(&mut self, index: u64) {
-        self.brokers.retain(|_, (_, settled_by)| settled_by.is_none_or(|by| by > index));
+        self.brokers.retain(|_, (_, decided_by)| decided_by.is_none_or(|by| by > index));
     }
 }
 
@@ -112,7 +112,7 @@ mod tests {
         for end in [RemovalOutcome::Applied(9), RemovalOutcome::Unknown(9)] {
             let mut removals = removals();
             removals.applied(20);
-            assert!(removals.contains(&key(), AT), "settled before its outcome was known");
+            assert!(removals.contains(&key(), AT), "decided before its outcome was known");
             removals.ended(Duration::ZERO, end);
             removals.applied(8);
             assert!(removals.contains(&key(), AT) && removals.may_propose(Duration::ZERO));

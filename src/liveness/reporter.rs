@@ -2,7 +2,7 @@
 
 use super::RegistrationStatus;
 use super::clock::Now;
-use super::messages::{LeaderAnswer, Probe, Report, SessionChange, SessionReport};
+use super::messages::{LeaderAnswer, Report, SessionChange, SessionCheck, SessionReport};
 use super::sessions::Sessions;
 use crate::limits::{REPORT_CHANGES_MAX, REPORT_HEARTBEATS_MAX};
 use raft::NodeId;
@@ -36,7 +36,7 @@ pub(super) struct Reporter {
     /// REGISTER requests waiting for their broker's status, each with the number of the last report sent
     /// before it.
     confirmations: Vec<(BrokerKey, u64, oneshot::Sender<RegistrationStatus>)>,
-    probe: Option<Probe>,
+    check: Option<SessionCheck>,
     due: Duration,
     /// No report is sent before this time, even an urgent one.
     not_before: Duration,
@@ -76,10 +76,10 @@ impl Reporter {
         receiver
     }
 
-    /// Answers the leader's probe with an immediate report.
-    pub(super) fn answer_probe(&mut self, from: NodeId, probe: Probe) {
+    /// Answers the leader's session check with an immediate report.
+    pub(super) fn answer_check(&mut self, from: NodeId, check: SessionCheck) {
         if self.leader == Some(from) {
-            self.probe = Some(probe);
+            self.check = Some(check);
             self.due = AT_ONCE;
         }
     }
@@ -113,7 +113,7 @@ impl Reporter {
         Some(Report {
             process: self.process,
             sequence: self.sequence,
-            probe: self.probe,
+            check: self.check,
             sessions: content,
             heartbeats: unreported.drain(left..).map(|(broker, at)| (broker, now.idle_ms(at))).collect(),
             confirm: confirm.into_iter().cloned().collect(),
@@ -332,8 +332,12 @@ mod tests {
         node.poll(200).unwrap();
         let mut waits = node.reporter.confirm(&key(1));
         let at = Position { index: 5, number: 0 };
-        let answer =
-            |status| LeaderAnswer { term: 3, applied: 9, statuses: vec![(key(1), status)], settled: vec![] };
+        let answer = |status| LeaderAnswer {
+            term: 3,
+            applied: 9,
+            statuses: vec![(key(1), status)],
+            dismissed: vec![],
+        };
         node.accepted(answer(TableStatus::Registered(at)));
         assert!(waits.try_recv().is_err(), "the report was sent before the request");
         node.poll(201).unwrap();

@@ -71,7 +71,7 @@ pub(super) struct Sessions {
     /// the last session. For brokers that do not fit in the map, the next leader starts the idle time at
     /// zero.
     pub(super) departed: BoundedBrokerMap<(Duration, bool)>,
-    /// Disconnects that the leader has not settled yet, with the registration that each session belonged to.
+    /// Disconnects that the leader has not dismissed yet, with the registration that each session belonged to.
     /// A disconnect that does not fit is reported only as a change; if that report is lost, the broker
     /// expires by timeout.
     pub(super) disconnects: BoundedBrokerMap<Position>,
@@ -248,7 +248,7 @@ impl Sessions {
                 self.not_registered.insert(key.clone());
             }
         }
-        for key in &answer.settled {
+        for key in &answer.dismissed {
             self.disconnects.remove(key);
         }
     }

@@ -8,7 +8,7 @@ use super::closed_ports::ClosedPorts;
 use super::disconnects::is_current;
 use super::freezes::Freezes;
 use super::guard::Guard;
-use super::leader::{Leader, applied_index};
+use super::leader::Leader;
 use super::messages::{
     BrokerCondition, Findings, Message, Reply, Report, ReportAnswer, SessionChange, TableStatus,
 };
@@ -124,12 +124,12 @@ impl Tracker {
         }
     }
 
-    /// Steps down unless this node is the leader for `term`. First drops its own settled disconnects, so that
+    /// Steps down unless this node is the leader for `term`. First drops its own dismissed disconnects, so that
     /// they never reach a later leader.
     fn keep_leading(&mut self, term: Option<u64>) {
         let Some(leader) = &mut self.leader else { return };
-        let settled = leader.nodes.take_settled(self.node_id);
-        for broker in &settled {
+        let dismissed = leader.nodes.take_dismissed(self.node_id);
+        for broker in &dismissed {
             self.sessions.disconnects.remove(broker);
         }
         if let Some(former) = self.leader.take_if(|leader| Some(leader.term) != term)
@@ -285,10 +285,10 @@ impl Tracker {
         let report = self.reporter.poll(now, &mut self.sessions);
         let report = report.map(|report| Message::of_report(report, self.findings()));
         self.counters.reports_sent += u64::from(report.is_some());
-        let probe = self.leader.as_ref().and_then(Leader::probe);
+        let check = self.leader.as_ref().and_then(Leader::check);
         let ping = !self.clock.reached_leader_within(PING_AFTER);
         let others = self.peers.others.iter_mut().filter(|(to, _)| Some(**to) != leader);
-        let others = others.filter_map(|(to, peer)| Some((*to, peer.poll(now, probe, ping)?)));
+        let others = others.filter_map(|(to, peer)| Some((*to, peer.poll(now, check, ping)?)));
         leader.zip(report).into_iter().chain(others).collect()
     }
 
@@ -329,8 +329,8 @@ impl Tracker {
             Message::ReportWithFindings(report, findings) => {
                 Reply::Report(self.receive_report(from, report, findings, table))
             }
-            Message::Probe(probe) => {
-                self.reporter.answer_probe(from, probe);
+            Message::SessionCheck(check) => {
+                self.reporter.answer_check(from, check);
                 Reply::Received
             }
             Message::Ping => Reply::Received,
@@ -434,7 +434,7 @@ impl Tracker {
         } else {
             self.guard.follow(now, table.eviction_guard().is_some());
         }
-        self.followed(applied_index(table), table);
+        self.followed(table.applied_index(), table);
     }
 
     /// Records that all entries up to `index` have been processed. Only pending disconnects and in-flight

@@ -68,7 +68,7 @@ pub(super) async fn record(running: &RunningNode, event: ClusterEvent, peer: Nam
 }
 
 async fn record_within(limit: Duration, running: &RunningNode, event: ClusterEvent, peer: Name) -> bool {
-    let change = Change::RecordClusterEvent(Box::new(event));
+    let change = Change::ClusterAction(Box::new(event));
     let proposed = running.commit(peer, change, Instant::now() + limit).await;
     proposed.inspect_err(|error| tracing::debug!(%error, "failed to record a cluster event")).is_ok()
 }

@@ -9,14 +9,14 @@ use crate::run::Launch;
 use crate::run::open_files::raise_open_files;
 
 /// All that `serve` was given.
-pub(super) struct Given {
+pub(super) struct ServeInput {
     pub(super) config: Config,
     /// The `RAFT_NAMESRV_` variables that match no setting.
     pub(super) variables: Vec<String>,
     pub(super) is_drop_in: bool,
 }
 
-impl Given {
+impl ServeInput {
     /// Adds its warnings to those of `config`.
     pub(super) fn check(&mut self) -> Result<Launch, Failure> {
         logging::given_filter().map_err(Failure::arguments)?;
@@ -78,6 +78,6 @@ impl Given {
         let of_node = of_node.iter().map(|(key, value)| (*key, value.as_str()));
         let of_cluster = self.config.replicated.iter().map(|(key, value)| (&**key, &**value));
         let file = properties::write(of_node.chain(of_cluster));
-        Ok(output::text(String::from_utf8_lossy(&file).trim_end_matches('\n'))?)
+        Ok(output::text(file.trim_end_matches('\n'))?)
     }
 }

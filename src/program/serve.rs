@@ -1,6 +1,6 @@
 //! `serve`: runs a node.
 
-use super::check::Given;
+use super::check::ServeInput;
 use super::signals;
 use crate::cli::target::Addresses;
 use crate::cli::{Failure, output};
@@ -123,16 +123,16 @@ async fn serve(args: Args, parent: Option<Parent>) -> Result<(), Failure> {
         (config.node.data, config.unclear_directory) = (placed.data, placed.refusal);
         config.warnings.extend(placed.warning);
     }
-    let given = Given { config, variables, is_drop_in };
+    let input = ServeInput { config, variables, is_drop_in };
     match (print, check) {
-        (true, _) => given.print(),
-        (_, true) => given.report(),
-        _ => start(given, log_format, parent).await,
+        (true, _) => input.print(),
+        (_, true) => input.report(),
+        _ => start(input, log_format, parent).await,
     }
 }
 
-async fn start(mut given: Given, log_format: LogFormat, parent: Option<Parent>) -> Result<(), Failure> {
-    let Config { node, log_file, .. } = &given.config;
+async fn start(mut input: ServeInput, log_format: LogFormat, parent: Option<Parent>) -> Result<(), Failure> {
+    let Config { node, log_file, .. } = &input.config;
     let _logging = logging::start(log_format, node.node_id).map_err(Failure::arguments)?;
     // Make new files private: the log contains everything that brokers and operators have written.
     let umask = rustix::process::umask(Mode::RWXG | Mode::RWXO);
@@ -148,10 +148,10 @@ async fn start(mut given: Given, log_format: LogFormat, parent: Option<Parent>) 
     }
     let mut stop = signals::Stop::listen().map_err(no_signals)?;
     // A pod has a supervisor, which reports the restart.
-    let is_pod = !given.config.node.pod_name.is_empty();
+    let is_pod = !input.config.node.pod_name.is_empty();
     loop {
-        let checked = given.check();
-        given.config.warnings.drain(..).for_each(|warning| tracing::warn!("{warning}"));
+        let checked = input.check();
+        input.config.warnings.drain(..).for_each(|warning| tracing::warn!("{warning}"));
         let mut launch = checked?;
         launch.host.is_temporary = parent.as_ref().is_some_and(Parent::deletes_the_data);
         let binding = async {

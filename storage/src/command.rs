@@ -44,10 +44,16 @@ pub struct Origin {
 }
 
 impl Origin {
+    /// Returns the address of the requesting peer. With users, `peer` is `NAME@ADDRESS`.
+    #[must_use]
+    pub fn address(&self) -> Option<SocketAddr> {
+        self.peer.rsplit('@').next()?.parse().ok()
+    }
+
     /// Returns the IP address of the requesting peer.
     #[must_use]
     pub fn ip(&self) -> Option<IpAddr> {
-        Some(self.peer.rsplit('@').next()?.parse::<SocketAddr>().ok()?.ip().to_canonical())
+        Some(self.address()?.ip().to_canonical())
     }
 }
 
@@ -90,8 +96,8 @@ pub enum Change {
     SetDrain(SetDrain),
     /// An operator adds, replaces or deletes an address view.
     SetAddressView(Box<SetAddressView>),
-    /// Something that the nodes have established on their own.
-    RecordClusterEvent(Box<ClusterEvent>),
+    /// Something that the nodes have established on their own. It enters the history, and may also change the routes.
+    ClusterAction(Box<ClusterEvent>),
     /// REGISTER_TOPIC_IN_NAMESRV, which conflicts if one of its broker groups has a later version than this.
     RegisterTopicAt(RegisterTopic, Position),
     /// A decision of the controller, with the group's notes.
@@ -122,7 +128,7 @@ impl ClusterEvent {
     /// Returns the command that makes this event happen.
     #[must_use]
     pub fn into_change(self) -> Change {
-        Change::RecordClusterEvent(Box::new(self))
+        Change::ClusterAction(Box::new(self))
     }
 }
 
@@ -164,7 +170,7 @@ impl Change {
             Self::RegisterBrokerWithDigest(..) => ClusterVersion::FOURTH,
             Self::UpdateGroup(_) => ClusterVersion::FIFTH,
             Self::SetDrain(_) | Self::SetAddressView(_) => ClusterVersion::SIXTH,
-            Self::RecordClusterEvent(event) => event.needs_version(),
+            Self::ClusterAction(event) => event.needs_version(),
             Self::RegisterTopicAt(..) | Self::UpdateGroupWithNotes(..) | Self::SetDirective(_) => {
                 ClusterVersion::SEVENTH
             }

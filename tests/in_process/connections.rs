@@ -46,7 +46,7 @@ async fn proxy_header_sets_the_peer_address_of_requests() {
     assert_eq!(client.next().await.unwrap().code, 0);
     client.route("b_t0").await.unwrap();
     let table = node.running.node.table();
-    let peers: Vec<&str> = table.audit().map(|record| &*record.origin.peer).collect();
+    let peers: Vec<&str> = table.change_feed().map(|record| &*record.origin.peer).collect();
     assert!(!peers.is_empty() && peers.iter().all(|peer| *peer == "203.0.113.7:40000"), "{peers:?}");
     node.stop().await;
 }

@@ -209,7 +209,7 @@ impl Node {
 
     /// Returns the index of the last applied entry.
     pub(crate) fn revision(&self) -> u64 {
-        self.running.node.table().revision().map_or(0, |id| id.index)
+        self.running.node.table().applied_index()
     }
 
     /// Stops the node gracefully, like SIGTERM.

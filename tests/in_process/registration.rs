@@ -173,10 +173,10 @@ async fn three_copies_of_a_registration_are_one_change() {
     nodes::same_revision(&nodes).await;
     let table = nodes[0].running.node.table();
     let registered = table
-        .audit()
+        .change_feed()
         .filter(|record| matches!(record.event, storage::outcome::Event::BrokerRegistered { .. }))
         .count();
-    assert_eq!(registered, 1, "{:?}", table.audit().collect::<Vec<_>>());
+    assert_eq!(registered, 1, "{:?}", table.change_feed().collect::<Vec<_>>());
     let revision = nodes::same_revision(&nodes).await;
     for client in &mut clients {
         client.done(&broker.register()).await;

@@ -383,7 +383,7 @@ fn assert_controlled_groups(table: &RouteInfo) {
 }
 
 fn assert_controller_history(table: &RouteInfo) {
-    let changes = table.audit().filter_map(|record| match &record.event {
+    let changes = table.change_feed().filter_map(|record| match &record.event {
         Event::GroupChanged { change, .. } => Some(change.to_string()),
         _ => None,
     });

@@ -21,7 +21,7 @@ use storage::command::{Change, Command, Origin, PutKv, UpdateSettings};
 use storage::files::MemoryFiles;
 use storage::marker::Outdated;
 use storage::outcome::Event;
-use storage::route_info::AuditRecord;
+use storage::route_info::ChangeRecord;
 use storage::runtime::Runtime;
 use storage::snapshots::MemorySnapshots;
 use tokio::sync::oneshot;
@@ -177,7 +177,7 @@ impl SimNode {
     /// Proposes all past removals again, as if they had been delayed on their way to the leader.
     pub(crate) fn repeat_old_removals(&self) {
         let (Some(process), Some(node)) = (&self.process, self.node()) else { return };
-        let removal = |record: &AuditRecord| match record.event.clone() {
+        let removal = |record: &ChangeRecord| match record.event.clone() {
             Event::BrokerRemoved { cluster, broker, address, incarnation, .. } => Some(Removal {
                 cluster,
                 broker,
@@ -187,7 +187,7 @@ impl SimNode {
             }),
             _ => None,
         };
-        let brokers = node.table().audit_after(0).filter_map(removal).collect();
+        let brokers = node.table().changes_after(0).filter_map(removal).collect();
         let change = Change::RemoveBrokers(RemoveBrokers { brokers, decided_in_term: None });
         let command = Command { origin: Origin::default(), change };
         process.host.spawn(async move { drop(node.propose(command, Instant::now() + PUT_WITHIN).await) });

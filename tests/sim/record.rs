@@ -282,7 +282,7 @@ impl Observations {
         let verdict = self.epochs.table(table).and(self.master_route.check(table));
         self.record_verdict(verdict);
         let brokers: BTreeSet<_> = table.live_brokers().map(|(key, _)| key.clone()).collect();
-        let left = self.known.table(now, table.revision().map_or(0, |id| id.index), &brokers);
+        let left = self.known.table(now, table.applied_index(), &brokers);
         for key in &left {
             self.routes.left(key);
         }

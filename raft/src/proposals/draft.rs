@@ -87,7 +87,7 @@ impl Drafter {
                     continue;
                 }
                 Prepared::Done(outcome) => {
-                    let position = Position { index: table.revision().map_or(0, |id| id.index), number: 0 };
+                    let position = Position { index: table.applied_index(), number: 0 };
                     notify(waiter, ProposalOutcome::Done(Proposed { position, outcome }));
                     continue;
                 }

@@ -109,14 +109,14 @@ impl UncopiedTopics {
     /// Discounts new retry topics, so that they cause no question. Each new consumer group creates one, which raises
     /// its masters' data versions by one.
     fn excuse_retry_topics(&mut self, table: &RouteInfo) {
-        for record in table.audit_after(self.revision) {
+        for record in table.changes_after(self.revision) {
             if let Event::TopicNew { topic, broker, .. } = &record.event
                 && let Some(group) = self.groups.get_mut(broker).filter(|_| topic.starts_with(RETRY_PREFIX))
             {
                 group.counter = group.counter.saturating_add(1);
             }
         }
-        self.revision = table.revision().map_or(0, |id| id.index);
+        self.revision = table.applied_index();
     }
 
     /// Takes the result of a question that was sent at `asked_at`.

@@ -347,7 +347,7 @@ impl Controller {
 
 /// Returns the change that ended a group's last fence.
 fn ending(table: &RouteInfo, name: &Name) -> Option<GroupChange> {
-    let changes = table.audit().filter_map(|record| match &record.event {
+    let changes = table.change_feed().filter_map(|record| match &record.event {
         Event::GroupChanged { broker, change } if broker == name => Some(&**change),
         _ => None,
     });

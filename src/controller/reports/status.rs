@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use storage::command::Name;
 use storage::directives::{ALL_GROUPS, Directive};
-use storage::route_info::Given;
+use storage::route_info::DirectiveOrigin;
 
 const STOPPING: &str = "stopping";
 
@@ -166,7 +166,7 @@ fn maintenance(seen: &Observed<'_>) -> Vec<Maintenance> {
     let of_replica =
         |id: &i64| [("excluded", own, Directive::Exclude(*id)), (STOPPING, own, Directive::Stop(*id))];
     let describe = |(code, broker, directive): (&str, &str, Directive)| {
-        let Given { origin, reason } = seen.table.directive(broker, directive)?;
+        let DirectiveOrigin { origin, reason } = seen.table.directive(broker, directive)?;
         let scope = if broker == own { "" } else { "in all groups, " };
         Some(Maintenance {
             code: code.to_owned(),

@@ -5,16 +5,16 @@ use storage::Position;
 use storage::command::{MASTER_ID, Name};
 use storage::controller::{ElectionReason, GroupChange};
 use storage::outcome::{Event, RemovedBy};
-use storage::route_info::AuditRecord;
+use storage::route_info::ChangeRecord;
 
 /// For each command that changed a master: the word for that change, and the new master's address.
 #[derive(Default)]
 pub(crate) struct Handovers<'a>(BTreeMap<Position, (&'static str, &'a Name)>);
 
 impl<'a> Handovers<'a> {
-    pub(crate) fn among(records: &[&'a AuditRecord]) -> Self {
+    pub(crate) fn among(records: &[&'a ChangeRecord]) -> Self {
         let (mut found, mut moved, mut deposed) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
-        for AuditRecord { at, event, .. } in records.iter().copied() {
+        for ChangeRecord { at, event, .. } in records.iter().copied() {
             match event {
                 Event::GroupChanged { change, .. } => {
                     if let GroupChange::MasterElected(election) = &**change {
@@ -37,7 +37,7 @@ impl<'a> Handovers<'a> {
         Self(found)
     }
 
-    pub(super) fn describe(&self, record: &AuditRecord) -> Option<String> {
+    pub(super) fn describe(&self, record: &ChangeRecord) -> Option<String> {
         let (word, master) = self.0.get(&record.at)?;
         let Event::BrokerRemoved { broker, id, address, .. } = &record.event else { return None };
         Some(if address == *master {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use storage::controller::{Election, GroupChange};
 use storage::outcome::Event as Recorded;
-use storage::route_info::{AuditRecord, may_lack_topics};
+use storage::route_info::{ChangeRecord, may_lack_topics};
 
 /// The changes in one revision.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -56,7 +56,7 @@ pub enum Event {
 
 impl Changes {
     /// Returns `None` if the records show no change.
-    pub(crate) fn of(revision: u64, records: &[&AuditRecord]) -> Option<Self> {
+    pub(crate) fn of(revision: u64, records: &[&ChangeRecord]) -> Option<Self> {
         let events: Vec<_> = records.iter().filter_map(|record| Event::of(record)).collect();
         (!events.is_empty()).then(|| Self { revision, events, incomplete: may_lack_topics(records) })
     }
@@ -73,7 +73,7 @@ impl Event {
         })
     }
 
-    pub(super) fn of(record: &AuditRecord) -> Option<Self> {
+    pub(super) fn of(record: &ChangeRecord) -> Option<Self> {
         let other = |RecordView { kind, broker, what, .. }| Self::Other { kind, broker, what };
         Self::typed(&record.event).or_else(|| RecordView::new(record, &Handovers::default()).map(other))
     }

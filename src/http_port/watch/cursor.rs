@@ -7,7 +7,7 @@ use super::feed::Feed;
 use crate::api::{RecordView, WatchEvent};
 use crate::http_port::history::{Handovers, Subject};
 use crate::http_port::route::{route_body, route_json};
-use storage::route_info::{AuditRecord, may_lack_topics};
+use storage::route_info::{ChangeRecord, may_lack_topics};
 use storage::{Position, RouteInfo};
 use twox_hash::XxHash3_128;
 
@@ -109,7 +109,7 @@ fn list<T>(
     all: impl Iterator<Item = T>,
     size: impl Fn(&T) -> usize,
     bytes: &mut usize,
-    records: &[&AuditRecord],
+    records: &[&ChangeRecord],
 ) -> Option<(Vec<T>, bool)> {
     let fits = |change: &T| {
         *bytes += size(change);
@@ -125,7 +125,7 @@ mod tests {
     use super::*;
     use storage::LogId;
     use storage::command::{Change, Command, Origin, PutKv};
-    use storage::route_info::AUDIT_RECORDS_MAX;
+    use storage::route_info::FEED_RECORDS_MAX;
 
     /// Applies one entry that puts `keys` new keys, each padded to `key_bytes`.
     fn put(table: &mut RouteInfo, keys: usize, key_bytes: usize) {
@@ -168,12 +168,12 @@ mod tests {
     #[test]
     fn partly_dropped_revision_counts_as_compacted() {
         // The history overflows by record count, or by size.
-        for (keys, key_bytes) in [(AUDIT_RECORDS_MAX / 2 + 1, 1), (2_100, 4_000)] {
+        for (keys, key_bytes) in [(FEED_RECORDS_MAX / 2 + 1, 1), (2_100, 4_000)] {
             let mut table = RouteInfo::default();
             put(&mut table, keys, key_bytes);
             assert!(Cursor::new(0, None).step(&table).is_ok());
             put(&mut table, keys, key_bytes);
-            assert!(table.audit().len() < 2 * keys);
+            assert!(table.change_feed().len() < 2 * keys);
             assert!(Cursor::new(0, None).step(&table).unwrap_err().starts_with("compacted"));
             assert!(Cursor::new(1, None).step(&table).is_ok());
         }

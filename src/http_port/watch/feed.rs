@@ -1,7 +1,7 @@
 //! Reads the history revision by revision, for the HTTP watch and the embedded one.
 
 use storage::RouteInfo;
-use storage::route_info::AuditRecord;
+use storage::route_info::ChangeRecord;
 
 /// An upper bound on the number of consecutive entries that leave no record in the history.
 const RESTORE_GAP_MIN: u64 = 10_000_000;
@@ -13,18 +13,18 @@ pub(crate) struct Feed {
 
 impl Feed {
     pub(crate) fn is_ahead_of(&self, table: &RouteInfo) -> bool {
-        self.revision > revision_of(table)
+        self.revision > table.applied_index()
     }
 
     pub(crate) fn is_at_end_of(&self, table: &RouteInfo) -> bool {
-        self.revision >= revision_of(table)
+        self.revision >= table.applied_index()
     }
 
     /// Whether the reader may have seen changes that this cluster does not have, given an up-to-date table.
     /// `restore` and `recover` skip many revisions, which shows that a reader comes from before them.
     pub(crate) fn is_from_another_history(&self, table: &RouteInfo) -> bool {
         let next =
-            table.audit_after(self.revision).next().map_or(revision_of(table), |record| record.at.index);
+            table.changes_after(self.revision).next().map_or(table.applied_index(), |record| record.at.index);
         self.is_ahead_of(table) || !self.is_compacted(table) && next - self.revision > RESTORE_GAP_MIN
     }
 
@@ -37,11 +37,11 @@ impl Feed {
     pub(crate) fn read<'t>(
         &mut self,
         table: &'t RouteInfo,
-    ) -> impl Iterator<Item = (u64, Vec<&'t AuditRecord>)> {
-        let mut rest = table.audit_after(self.revision).peekable();
+    ) -> impl Iterator<Item = (u64, Vec<&'t ChangeRecord>)> {
+        let mut rest = table.changes_after(self.revision).peekable();
         std::iter::from_fn(move || {
             let next = rest.peek().map(|record| record.at.index);
-            let reached = next.unwrap_or(self.revision.max(revision_of(table)));
+            let reached = next.unwrap_or(self.revision.max(table.applied_index()));
             if reached - self.revision > RESTORE_GAP_MIN {
                 return None;
             }
@@ -53,8 +53,4 @@ impl Feed {
             ))
         })
     }
-}
-
-fn revision_of(table: &RouteInfo) -> u64 {
-    table.revision().map_or(0, |id| id.index)
 }

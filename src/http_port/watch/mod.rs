@@ -87,7 +87,7 @@ async fn open(
 async fn begin(node: &Node, query: WatchQuery) -> Result<(Cursor, WatchEvent), ApiError> {
     confirm(node).await?;
     let (table, status) = (node.table(), node.status());
-    let now = table.revision().map_or(0, |id| id.index);
+    let now = table.applied_index();
     let cluster_id = format!("{:032x}", status.cluster_id.unwrap_or_default());
     let revision = query.from.unwrap_or(now);
     let mut cursor = Cursor::new(revision, query.topic);

@@ -98,7 +98,7 @@ impl Probed {
     }
 
     fn history(&self) -> Vec<SuspensionCause> {
-        let causes = self.world.table.audit().filter_map(|record| match &record.event {
+        let causes = self.world.table.change_feed().filter_map(|record| match &record.event {
             Event::Cluster(event) => match &**event {
                 ClusterEvent::Suspension(suspension) => Some(suspension.cause),
                 _ => None,

@@ -177,10 +177,10 @@ fn unreported_broker_starts_with_zero_idle_time() {
     assert_about(world.run_until_removed(0, secs(21)), secs(20));
 }
 
-/// A node keeps only unsettled disconnects for the next leader, including one that directly follows a settled
+/// A node keeps only open disconnects for the next leader, including one that directly follows a dismissed
 /// one.
 #[test]
-fn new_leader_receives_unsettled_disconnects() {
+fn new_leader_receives_open_disconnects() {
     for node in [1, 2] {
         let mut world = registered(secs(120), &[node]);
         world.proposals = Proposals::Refused;
@@ -198,7 +198,7 @@ fn new_leader_receives_unsettled_disconnects() {
     world.close(0, 1, ClosedBy::ThisNode);
     world.elect(3);
     world.run(secs(5));
-    assert!(world.has(0), "the former leader had settled the disconnect");
+    assert!(world.has(0), "the former leader had dismissed the disconnect");
 }
 
 // Reports.

@@ -134,7 +134,7 @@ fn disconnect_removes_the_broker_while_a_node_is_down() {
     assert!(!world.has(0));
 }
 
-/// Also covers a session that the leader only discovers through its probe.
+/// Also covers a session that the leader only discovers through its session check.
 #[test]
 fn remaining_session_keeps_the_broker_until_it_closes() {
     for (closed, remaining) in [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)] {
@@ -257,7 +257,7 @@ fn disconnect_counts_after_node_loss_unless_a_heartbeat_followed() {
 
 /// A node reports all of its sessions again after an unanswered report.
 #[test]
-fn session_reported_again_does_not_settle_a_disconnect() {
+fn session_reported_again_does_not_dismiss_a_disconnect() {
     let mut world = registered(secs(60), &[2, 3]);
     world.hang(0);
     world.close(0, 2, ClosedBy::Peer);
@@ -274,7 +274,7 @@ fn session_reported_again_does_not_settle_a_disconnect() {
 
 /// In the end, only a weak session on node 1 keeps the broker registered.
 #[test]
-fn new_strong_session_settles_a_disconnect() {
+fn new_strong_session_dismisses_a_disconnect() {
     for registers in [true, false] {
         let mut world = registered(secs(60), &[2]);
         world.heartbeat(0, 1, Strength::Weak).unwrap();
@@ -369,9 +369,9 @@ fn delayed_request_of_a_dead_broker_does_not_keep_it() {
     }
 }
 
-/// Only the session that has settled the successor's disconnect can bring it back.
+/// Only the session that has dismissed the successor's disconnect can bring it back.
 #[test]
-fn settled_disconnect_does_not_return_with_the_close_of_a_predecessor() {
+fn dismissed_disconnect_does_not_return_with_the_close_of_a_predecessor() {
     let mut world = registered(secs(120), &[1]);
     world.hang(0);
     world.register(0, secs(120), &[2, 3]);
@@ -513,7 +513,7 @@ fn close_of_a_weak_session_survives_a_lost_report() {
 
 /// The strong session predates the disconnect, but the new leader sees it for the first time.
 #[test]
-fn old_session_in_first_full_report_does_not_settle_a_disconnect() {
+fn old_session_in_first_full_report_does_not_dismiss_a_disconnect() {
     let mut world = registered(secs(60), &[2, 3]);
     world.hang(0);
     world.close(0, 2, ClosedBy::Peer);

@@ -77,7 +77,7 @@ impl EventLog {
 
     /// Counts the conflicts between two log indexes, as far as the history still covers them.
     fn count_missed(&self, table: &RouteInfo, after: u64, before: u64) {
-        let missed = table.audit().filter(|record| after < record.at.index && record.at.index < before);
+        let missed = table.change_feed().filter(|record| after < record.at.index && record.at.index < before);
         for record in missed {
             if let Event::Conflict { kind, .. } = &record.event {
                 self.counters.count(*kind);

@@ -77,7 +77,7 @@ impl NodeSettings {
         let cluster_id = cluster_id.map(|id| format!("{id:032x}"));
         let cluster = cluster_id.as_deref().map(|id| (CLUSTER_ID_KEY, id));
         let sorted: BTreeMap<_, _> = shown.filter(|(key, _)| KEYS.contains(key)).chain(cluster).collect();
-        Reply::with_body(properties::write(sorted))
+        Reply::with_body(properties::write(sorted).into())
     }
 
     fn is_black_listed(&self, key: &str) -> bool {
@@ -164,7 +164,7 @@ pub(crate) fn get(table: &RouteInfo, node: &NodeSettings) -> Reply {
     let replicated = table.setting_values();
     all.extend(replicated.iter().map(|(key, text)| (*key, text.as_str())));
     all.extend(node.shown.iter().map(|(key, text)| (&**key, &**text)));
-    Reply::with_body(properties::write(all))
+    Reply::with_body(properties::write(all).into())
 }
 
 #[cfg(test)]

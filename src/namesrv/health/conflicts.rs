@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use storage::RouteInfo;
 use storage::command::Name;
 use storage::outcome::{ConflictKind, Event, RegistrationSummary, RemovedBy};
-use storage::route_info::{AuditRecord, BrokerKey, BrokerLiveInfo, Section};
+use storage::route_info::{BrokerKey, BrokerLiveInfo, ChangeRecord, Section};
 
 /// Long enough for four displacements at Java's longest registration period, if each takes a second attempt.
 const WINDOW_MS: u64 = 10 * 60 * 1000;
@@ -25,7 +25,7 @@ enum Contested<'t> {
 /// A broker, and the records of the registrations with which it displaced another.
 struct Rival<'t> {
     sent: &'t RegistrationSummary,
-    wins: Vec<&'t AuditRecord>,
+    wins: Vec<&'t ChangeRecord>,
 }
 
 /// Returns a sentence for each broker name in a conflict.
@@ -143,9 +143,8 @@ fn alternate<S: Ord>(a: &Rival<'_>, b: &Rival<'_>, source: impl Fn(Connection) -
 /// A node, and the address of its peer.
 type Connection = (u64, SocketAddr);
 
-fn connection(win: &AuditRecord) -> Option<Connection> {
-    // With users, the peer is `NAME@ADDRESS`.
-    Some((win.origin.node, win.origin.peer.rsplit('@').next()?.parse().ok()?))
+fn connection(win: &ChangeRecord) -> Option<Connection> {
+    Some((win.origin.node, win.origin.address()?))
 }
 
 impl Rival<'_> {

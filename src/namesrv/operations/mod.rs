@@ -38,7 +38,7 @@ pub(crate) fn plan(
     table: &RouteInfo,
     seen: &Observations,
 ) -> Result<(Option<Change>, Report), Refused> {
-    let revision = table.revision().map_or(0, |id| id.index);
+    let revision = table.applied_index();
     let mut planner =
         Planner { table, seen, report: Report { dry_run: operation.dry_run, revision, ..Report::default() } };
     let change = match (operation.verb, operation.subject.as_ref()) {

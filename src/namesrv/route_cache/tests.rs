@@ -125,7 +125,7 @@ fn change() -> impl Strategy<Value = Change> {
 }
 
 fn apply(table: &mut RouteInfo, index: u64, mut change: Change) {
-    if let Change::RecordClusterEvent(event) = &mut change
+    if let Change::ClusterAction(event) = &mut change
         && let ClusterEvent::Suspension(asked) = &mut **event
         && let Some(live) = table.registered_at(&asked.broker, &asked.address)
     {

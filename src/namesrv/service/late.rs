@@ -98,7 +98,7 @@ struct TopicChanges<'a> {
 impl<'a> TopicChanges<'a> {
     /// Leaves out the changes that are known to come from `own_origin`.
     fn after(table: &'a RouteInfo, since: u64, own_origin: Option<&Name>) -> Self {
-        let records = (table.history_complete_after() <= since).then(|| table.audit_after(since).collect());
+        let records = (table.history_complete_after() <= since).then(|| table.changes_after(since).collect());
         let recorded = records.filter(|records: &Vec<_>| !may_lack_topics(records)).map(|records| {
             let others = records.into_iter().filter(|record| Some(&record.origin.peer) != own_origin);
             let changes = others.filter_map(|record| match &record.event {

@@ -301,7 +301,7 @@ impl Service {
 
     /// Returns the last applied index.
     pub(crate) fn revision(&self) -> u64 {
-        revision_of(&self.node.table())
+        self.node.table().applied_index()
     }
 
     pub(crate) fn uptime(&self) -> Duration {
@@ -512,11 +512,6 @@ fn with_revision(reply: Reply, options: ReadOptions, revision: Option<u64>) -> R
         return reply.with("__REVISION", &revision.unwrap_or(0).to_string());
     }
     reply
-}
-
-/// Returns a table's revision, or 0 before its first entry.
-fn revision_of(table: &RouteInfo) -> u64 {
-    table.revision().map_or(0, |id| id.index)
 }
 
 /// Returns whether the cluster name and address exceed their limit. Nodes report every broker that they hear

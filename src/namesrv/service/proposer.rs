@@ -1,7 +1,7 @@
 //! Turns requests into commands and proposes them to Raft. All client writes pass through here.
 
+use super::late;
 use super::sender::Sender;
-use super::{late, revision_of};
 use raft::{Node, NodeId, Proposed, RequestError, WarnLimit};
 use std::sync::Arc;
 use storage::command::{Change, Origin, RemoveBrokers};
@@ -108,7 +108,7 @@ impl Proposer {
     /// Records that the sender's write is being answered.
     pub(super) fn record_answer(&self, sender: &Sender) {
         if !sender.is_oneway {
-            sender.session.record_answer(revision_of(&self.node.table()));
+            sender.session.record_answer(self.node.table().applied_index());
         }
     }
 }
@@ -133,7 +133,7 @@ fn check(sender: &Sender, change: &mut Change, table: &RouteInfo) -> Result<Opti
             "the users changed after the request was authorized; send it again",
         ));
     }
-    let position = Position { index: revision_of(table), number: 0 };
+    let position = Position { index: table.applied_index(), number: 0 };
     match change {
         Change::RegisterTopic(topic) if late::is_late_topic(sender, table, topic) => Err(refuse_late(sender)),
         Change::RegisterTopic(topic) => {

@@ -6,7 +6,7 @@ use super::first_wait::FirstWait;
 use super::forwarding::{Forwarding, Lookup};
 use super::readiness::ReadGate;
 use super::session::Session;
-use super::{Progress, queued, revision_of, with_revision};
+use super::{Progress, queued, with_revision};
 use crate::liveness::Liveness;
 use crate::namesrv::handlers::{self, ClusterInfoCache, NodeSettings, ReadContext, replies};
 use crate::namesrv::route_cache::RouteCache;
@@ -105,7 +105,7 @@ impl Reader {
         let reply = self.answer(request, options, viewer, table, false);
         if handlers::denies(request, &reply, table) && self.node.is_current() {
             let committed = self.node.known_commit();
-            if committed > revision_of(table) {
+            if committed > table.applied_index() {
                 return Err(committed);
             }
         }

@@ -2,7 +2,6 @@
 //! may have been stale on arrival, and the request itself may be old.
 
 use super::accepted::AcceptedRegistration;
-use super::revision_of;
 use super::session::Session;
 use crate::controller::Endpoint;
 use std::sync::Arc;
@@ -80,7 +79,7 @@ impl Sender {
             Some((_, user)) => Permission::Signed(user.clone()),
             None => Permission::NoUsers,
         };
-        let read_at = source.frame_revision.unwrap_or_else(|| revision_of(table));
+        let read_at = source.frame_revision.unwrap_or_else(|| table.applied_index());
         Self {
             session: Arc::clone(source.session),
             user: source.user.cloned(),

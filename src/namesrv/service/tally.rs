@@ -73,7 +73,7 @@ impl Tally {
         names.dedup();
         names.shrink_to_fit();
         let tally = Self {
-            opened_at: open.map_or_else(|| table.revision().map_or(0, |id| id.index), |open| open.opened_at),
+            opened_at: open.map_or_else(|| table.applied_index(), |open| open.opened_at),
             suspects: open.map_or_else(|| suspects(table, body, &names), |open| Arc::clone(&open.suspects)),
             names,
             rounds: open.map_or(0, |open| open.rounds) + u32::from(marks_round(body)),

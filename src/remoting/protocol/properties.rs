@@ -1,6 +1,5 @@
 //! Java's properties format, used by codes 318 and 319 and by configuration files.
 
-use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::str::Chars;
 use storage::command::Name;
@@ -59,21 +58,37 @@ pub(crate) fn entries(text: &str, syntax: Syntax) -> impl Iterator<Item = (usize
 
 /// Writes `key=value` lines in the given order. Unlike Java's response to code 319, this escapes values that
 /// would not round-trip, because a line break could forge additional entries.
-pub fn write<'a>(entries: impl IntoIterator<Item = (&'a str, &'a str)>) -> Bytes {
+pub fn write<'a>(entries: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
+    write_escaping(entries, char::is_control)
+}
+
+/// Like [`write()`], but with only printable ASCII, since Java reads a file or a request as Latin-1.
+pub(crate) fn write_ascii<'a>(entries: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
+    write_escaping(entries, |character| !character.is_ascii_graphic())
+}
+
+fn write_escaping<'a>(
+    entries: impl IntoIterator<Item = (&'a str, &'a str)>,
+    escapes: fn(char) -> bool,
+) -> String {
     let mut text = String::new();
     for (key, value) in entries {
         text.extend([key, "="]);
         for (at, character) in value.char_indices() {
             match character {
+                _ if escapes(character) => {
+                    text.extend(
+                        character.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")),
+                    );
+                }
                 '\\' => text.push_str("\\\\"),
                 ' ' if at == 0 => text.push_str("\\ "),
-                control if control.is_control() => text.push_str(&format!("\\u{:04x}", u32::from(control))),
                 _ => text.push(character),
             }
         }
         text.push('\n');
     }
-    Bytes::from(text)
+    text
 }
 
 /// The unread part of the input.

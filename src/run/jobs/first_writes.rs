@@ -2,7 +2,7 @@
 
 use super::{given_settings, kv_differences, kv_import};
 use crate::config::NodeConfig;
-use crate::config::given_settings::GivenSettings;
+use crate::config::given_settings::OwnSettings;
 use crate::config::kv_file::JavaKvFile;
 use crate::node::{RunError, RunningNode};
 use futures_util::future::{OptionFuture, join};
@@ -13,7 +13,7 @@ use storage::command::Lines;
 pub(in crate::run) struct FirstWrites {
     data: PathBuf,
     kv_file: Option<Arc<JavaKvFile>>,
-    given: Option<GivenSettings>,
+    given: Option<OwnSettings>,
 }
 
 impl FirstWrites {

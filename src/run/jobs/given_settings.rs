@@ -1,7 +1,7 @@
 //! Reports the cluster settings that this node was given, and logs what became of them.
 
 use super::recorded_settings;
-use crate::config::given_settings::{GivenSettings, News};
+use crate::config::given_settings::{News, OwnSettings};
 use crate::config::upstream::ENVIRONMENT_KEY;
 use crate::namesrv::service::Ready;
 use crate::node::RunningNode;
@@ -20,8 +20,8 @@ const RISE_WAIT: Duration = Duration::from_secs(1);
 
 /// Runs until the tables have this node's settings. The node serves once they have, or cannot take them for now.
 /// A simulated node has no `data` directory.
-pub(crate) async fn bring_in(running: &RunningNode, data: Option<&Path>, given: GivenSettings) {
-    let GivenSettings { lines, news, .. } = given;
+pub(crate) async fn bring_in(running: &RunningNode, data: Option<&Path>, given: OwnSettings) {
+    let OwnSettings { lines, news, .. } = given;
     let status = running.node.status();
     let is_reported = || running.node.table().given_to(status.node_id) == Some(&lines);
     let has_policy = || running.node.table().access_policy().is_some();

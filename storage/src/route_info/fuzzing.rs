@@ -100,7 +100,7 @@ fn apply(table: &mut RouteInfo, bytes: &[u8]) {
 
 /// Checks that loaded tables are usable by deleting every topic and broker.
 fn delete_everything(table: &mut RouteInfo) {
-    let Some(index) = table.revision().map_or(0, |id| id.index).checked_add(1) else { return };
+    let Some(index) = table.applied_index().checked_add(1) else { return };
     let permissions = table.groups().map(|(name, _)| {
         Change::SetWritePermission(SetWritePermission { broker: name.clone(), writable: false })
     });

@@ -2,7 +2,7 @@
 
 use super::changes::deletions::DELETED_TOPICS_MAX;
 use super::changes::kv;
-use super::history::feed::AUDIT_RECORDS_MAX;
+use super::history::feed::FEED_RECORDS_MAX;
 use super::topics::table::Totals;
 use super::{BrokerData, RouteInfo};
 use crate::Position;
@@ -13,7 +13,7 @@ impl RouteInfo {
     /// Returns these tables without the change feed and the history, for tests that check every revision. Not API.
     #[must_use]
     pub fn without_records(&self) -> Self {
-        Self { audit: Default::default(), history: Default::default(), ..self.clone() }
+        Self { feed: Default::default(), history: Default::default(), ..self.clone() }
     }
 
     /// Checks all invariants.
@@ -132,7 +132,7 @@ impl RouteInfo {
         {
             return Err(format!("{name:?} has an election, but no controlled group"));
         }
-        if self.audit.len() > AUDIT_RECORDS_MAX || self.deleted.len() > DELETED_TOPICS_MAX {
+        if self.feed.len() > FEED_RECORDS_MAX || self.deleted.len() > DELETED_TOPICS_MAX {
             return Err("the history or the list of deleted topics exceeds its limit".into());
         }
         Ok(())
@@ -153,8 +153,8 @@ impl RouteInfo {
         if held != counted {
             return Err(format!("the tables have {held} bytes, but their cached size is {counted}"));
         }
-        if self.audit.bytes() != self.audit.count_bytes() {
-            return Err(format!("the cached history size of {} bytes is wrong", self.audit.bytes()));
+        if self.feed.bytes() != self.feed.count_bytes() {
+            return Err(format!("the cached history size of {} bytes is wrong", self.feed.bytes()));
         }
         Ok(())
     }
@@ -173,7 +173,7 @@ impl RouteInfo {
         let controlled = self.controlled.values().map(|group| group.version);
         let groups = self.groups.values().map(|group| group.version).chain(controlled);
         let lives = self.live.values().map(|live| live.incarnation);
-        let records = self.audit().chain(self.history.iter()).map(|record| record.at);
+        let records = self.change_feed().chain(self.history.iter()).map(|record| record.at);
         let records = records.chain(self.deleted.values().map(|deletion| deletion.at));
         let records = records.chain(self.tenures.values().map(|tenure| tenure.since));
         let own = [self.brokers_version, self.settings_version, self.eviction_guard.unwrap_or_default()];

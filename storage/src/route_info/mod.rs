@@ -28,13 +28,13 @@ mod tests;
 mod topics;
 
 pub use changes::kv::ORDER_TOPIC_CONFIG;
-pub use history::feed::{AUDIT_RECORDS_MAX, may_lack_topics};
+pub use history::feed::{FEED_RECORDS_MAX, may_lack_topics};
 pub use snapshot::chunks::{CHUNK_FORMAT, Chunks};
 pub use snapshot::hash::{HASH_FORMAT, StateHash};
 pub use snapshot::load::{LoadError, Loader};
-pub use tables::Given;
+pub use tables::DirectiveOrigin;
 pub use tables::facts::PermissionOverride;
-pub use tables::ring::AuditRecord;
+pub use tables::ring::ChangeRecord;
 pub use tables::sections::Section;
 pub use tables::topic_row::TopicRow;
 pub use tables::{BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo};
@@ -114,7 +114,7 @@ impl RouteInfo {
             Change::SetDrain(set) => self.set_drain(position, set, &command.origin, events),
             Change::SetDirective(set) => self.set_directive(position, set, &command.origin, events),
             Change::SetAddressView(set) => self.set_address_view(position, set, events),
-            Change::RecordClusterEvent(event) => self.apply_cluster_event(at, event, &command.origin, events),
+            Change::ClusterAction(event) => self.apply_cluster_event(at, event, &command.origin, events),
             Change::SetUser(set) => self.set_user(set, events),
             Change::ReplaceUser(replace) => self.replace_user(replace, events),
             Change::RetireNode(retire) => self.retire_node(*retire),

@@ -81,7 +81,7 @@ async fn assert_no_election(node: &Node) {
 /// Returns the elections in a node's history, oldest first.
 fn elections(node: &Node) -> Vec<Election> {
     let table = node.running.node.table();
-    let elections = table.audit().filter_map(|record| match &record.event {
+    let elections = table.change_feed().filter_map(|record| match &record.event {
         Event::GroupChanged { change, .. } => match &**change {
             GroupChange::MasterElected(election) => Some(election.clone()),
             _ => None,

@@ -19,7 +19,7 @@ async fn election_and_route_change_have_one_revision() {
         assert_eq!(route(node).await, routed([(0, &winner), (3, &slave)]));
         let table = node.running.node.table();
         let has = |is_wanted: &dyn Fn(&Event) -> bool| {
-            table.audit_after(before).any(|record| is_wanted(&record.event))
+            table.changes_after(before).any(|record| is_wanted(&record.event))
         };
         assert!(has(
             &|event| matches!(event, Event::GroupChanged { change, .. } if matches!(**change, GroupChange::MasterElected(_)))

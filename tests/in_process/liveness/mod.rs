@@ -82,7 +82,7 @@ pub(crate) async fn removal_barrier(nodes: &[Node], name: &str) {
 /// Returns the cause of each of the broker's removals, from the node's audit log.
 fn removals(node: &Node, broker: &Broker) -> Vec<Cause> {
     let table = node.running.node.table();
-    let causes = table.audit().filter_map(|record| match &record.event {
+    let causes = table.change_feed().filter_map(|record| match &record.event {
         Event::BrokerRemoved { address, cause: RemovedBy::Removal(cause), .. }
             if **address == *broker.address =>
         {

@@ -149,7 +149,7 @@ fn wiped_member_that_has_founded_a_cluster_raises_an_alert_until_it_is_removed()
 }
 
 #[test]
-fn status_advises_a_promotion_and_equal_tokens() {
+fn status_advises_to_promote_a_learner() {
     let dir = tempfile::tempdir().unwrap();
     let (own, peers) = (free_address(), free_address());
     let members = format!("1={own},2={peers}");

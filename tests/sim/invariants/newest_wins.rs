@@ -46,7 +46,7 @@ impl NewestWins {
     /// Checks a node's tables. All removals up to their revision must have been passed to
     /// [`NewestWins::removed`].
     pub(crate) fn table(&mut self, table: &RouteInfo) -> Result<(), String> {
-        let index = table.revision().map_or(0, |id| id.index);
+        let index = table.applied_index();
         if index <= self.index {
             return Ok(());
         }

@@ -70,7 +70,7 @@ impl Deletions {
     }
 
     pub(crate) fn table(&mut self, table: &RouteInfo) -> Result<(), String> {
-        let index = table.revision().map_or(0, |id| id.index);
+        let index = table.applied_index();
         if index <= self.index {
             return Ok(());
         }

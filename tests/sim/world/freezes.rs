@@ -151,7 +151,7 @@ impl World {
         let is_suspension =
             |event: &Event| matches!(event, Event::Cluster(event) if event.process().is_some());
         let mut tables = self.nodes.iter().filter_map(SimNode::node).map(|node| node.table());
-        tables.any(|table| table.audit().any(|record| is_suspension(&record.event)))
+        tables.any(|table| table.change_feed().any(|record| is_suspension(&record.event)))
     }
 
     fn await_suspension(&mut self, wanted: bool, when: &str, within: Duration) -> Result<(), String> {

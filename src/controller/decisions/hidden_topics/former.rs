@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use storage::command::{MASTER_ID, Name, PERM_WRITE, QueueConfig};
 use storage::controller::{Decided, GroupChange};
 use storage::outcome::Event;
-use storage::route_info::{AuditRecord, PermissionOverride, Section};
+use storage::route_info::{ChangeRecord, PermissionOverride, Section};
 use storage::{Position, RouteInfo};
 
 /// A topic that returns this soon after its deletion may have come with a late registration.
@@ -75,14 +75,17 @@ impl Former {
         let epoch = routed_epoch(table, broker);
         self.routes.take_if(|routes| Some(routes.master_epoch) == epoch);
         if let Some(master_epoch) = routed_epoch(before, broker).filter(|before| Some(*before) != epoch) {
-            self.routes =
-                Some(Routes { master_epoch, revision: revision(before), topics: routed(before, broker) });
+            self.routes = Some(Routes {
+                master_epoch,
+                revision: before.applied_index(),
+                topics: routed(before, broker),
+            });
         }
     }
 
     pub(super) fn note_unlisted(&mut self, table: &RouteInfo, master_epoch: i32, topics: &[Name]) {
         let topics = topics.iter().cloned().collect();
-        self.unlisted.insert(master_epoch, Unlisted { revision: revision(table), topics });
+        self.unlisted.insert(master_epoch, Unlisted { revision: table.applied_index(), topics });
         if self.unlisted.len() > 2 {
             self.unlisted.pop_first();
         }
@@ -122,10 +125,6 @@ impl Former {
     }
 }
 
-fn revision(table: &RouteInfo) -> u64 {
-    table.revision().map_or(0, |id| id.index)
-}
-
 /// Returns a group's master epoch, if its master is in the routes.
 fn routed_epoch(table: &RouteInfo, broker: &Name) -> Option<i32> {
     let group = table.controlled_group(broker);
@@ -157,8 +156,8 @@ pub(super) fn merge(topics: &mut Topics, more: Topics) {
 }
 
 /// Returns the history of a group's routes and masters, oldest first.
-fn records_before<'a>(table: &'a RouteInfo, name: &Name, elected: Decided) -> Vec<&'a AuditRecord> {
-    let is_relevant = |record: &&AuditRecord| match &record.event {
+fn records_before<'a>(table: &'a RouteInfo, name: &Name, elected: Decided) -> Vec<&'a ChangeRecord> {
+    let is_relevant = |record: &&ChangeRecord| match &record.event {
         Event::TopicNew { broker, .. }
         | Event::TopicChanged { broker, .. }
         | Event::NameGone { broker, .. }
@@ -180,7 +179,7 @@ fn replay<'a>(
     table: &RouteInfo,
     broker: &Name,
     mut topics: Topics,
-    records: impl Iterator<Item = &'a &'a AuditRecord>,
+    records: impl Iterator<Item = &'a &'a ChangeRecord>,
 ) -> Topics {
     let (mut is_master_gone, mut has_grown) = (false, false);
     for record in records {
@@ -211,7 +210,7 @@ fn replay<'a>(
 }
 
 /// Returns the deleted topics that a late registration may have brought back shortly before the last master's end.
-fn returned_late<'a>(records: &[&'a AuditRecord], elected: Decided) -> BTreeSet<&'a Name> {
+fn returned_late<'a>(records: &[&'a ChangeRecord], elected: Decided) -> BTreeSet<&'a Name> {
     let (mut gone_ms, mut back_ms, mut ended_ms) = (BTreeMap::new(), BTreeMap::new(), elected.unix_ms);
     for record in records {
         let unix_ms = record.origin.unix_ms;

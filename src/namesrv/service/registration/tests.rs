@@ -5,9 +5,9 @@ use super::decision::{Situation, Step, decide};
 use super::parsed::ParsedRegistration;
 use crate::controller::Endpoint;
 use crate::liveness::SessionId;
+use crate::namesrv::service::Session;
 use crate::namesrv::service::sender::{Sender, Source};
 use crate::namesrv::service::tally::{Count, Tally};
-use crate::namesrv::service::{Session, revision_of};
 use crate::remoting::broker_requests::{BrokerHeader, TopicTable};
 use crate::remoting::protocol::registration::{RegistrationHeader, RegistrationLimits};
 use Event::*;
@@ -69,13 +69,13 @@ impl World {
             Sets(topic) => Change::RegisterTopic(RegisterTopic { topic: topic.into(), queues }),
             Deletes(topic) => Change::DeleteTopic(DeleteTopic { topic: topic.into(), cluster: None }),
             Wipes => Change::SetWritePermission(SetWritePermission { broker: "b".into(), writable: false }),
-            Answers => return self.session.record_answer(revision_of(&self.table)),
+            Answers => return self.session.record_answer(self.table.applied_index()),
             Closes => return self.session.record_close_by_peer(),
         });
     }
 
     fn apply(&mut self, change: Change) {
-        let id = LogId { term: 1, index: revision_of(&self.table) + 1 };
+        let id = LogId { term: 1, index: self.table.applied_index() + 1 };
         self.table.apply_entry(id, &[Command { origin: Origin::default(), change }]);
     }
 

@@ -56,7 +56,16 @@ fn written_values_round_trip_and_stay_on_one_line() {
     assert_eq!(write([("a", "1"), ("b", "x=y ä")]), "a=1\nb=x=y ä\n");
     for value in ["ends with \\", "x\nforged=1", "x\rforged=1", " indented", "\0\t\u{85}", "C:\\users"] {
         let text = write([("a", value), ("b", "2")]);
-        assert_eq!(String::from_utf8_lossy(&text).lines().count(), 2, "{value:?}");
-        assert_eq!(parse(&text).unwrap(), [("a".into(), value.into()), ("b".into(), "2".into())]);
+        assert_eq!(text.lines().count(), 2, "{value:?}");
+        assert_eq!(parse(text.as_bytes()).unwrap(), [("a".into(), value.into()), ("b".into(), "2".into())]);
+    }
+}
+
+#[test]
+fn ascii_form_round_trips_any_value() {
+    for value in ["C:\\users", " a b ", "主题\n😀"] {
+        let text = write_ascii([("a", value)]);
+        assert!(text.trim_end().bytes().all(|byte| byte.is_ascii_graphic()), "{text}");
+        assert_eq!(parse(text.as_bytes()).unwrap(), [("a".into(), value.into())]);
     }
 }

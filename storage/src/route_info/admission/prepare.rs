@@ -55,7 +55,7 @@ impl RouteInfo {
             Change::SetAddressView(set) => {
                 (!self.view_changes(set)).then_some(Outcome::Done { changed: false })
             }
-            Change::RecordClusterEvent(event) => {
+            Change::ClusterAction(event) => {
                 (!self.is_new_cluster_event(event)).then_some(Outcome::Done { changed: false })
             }
             Change::SetUser(set) => (!self.user_changes(set)).then_some(Outcome::Done { changed: false }),

@@ -136,7 +136,9 @@ impl RouteInfo {
         }
         match self.broker_key(broker, master) {
             Some(key) => self.promote(at, &key, events),
-            None if deposed.is_some() => self.settle(at, &BTreeMap::from([(broker.clone(), lowest)]), events),
+            None if deposed.is_some() => {
+                self.repair_groups(at, &BTreeMap::from([(broker.clone(), lowest)]), events)
+            }
             None => {}
         }
     }

@@ -6,19 +6,19 @@ use crate::controller::{ControlledGroup, GroupChange};
 use crate::directives::{ALL_GROUPS, Directive, SetDirective};
 use crate::outcome::{Event, Outcome};
 use crate::overrides::SetDrain;
-use crate::route_info::{Given, RouteInfo};
+use crate::route_info::{DirectiveOrigin, RouteInfo};
 use std::sync::Arc;
 
 impl RouteInfo {
     /// Looks up a directive that was given under exactly this broker name.
     #[must_use]
-    pub fn directive(&self, broker: &str, directive: Directive) -> Option<&Given> {
+    pub fn directive(&self, broker: &str, directive: Directive) -> Option<&DirectiveOrigin> {
         self.directives.get(&(broker.into(), directive))
     }
 
     /// Returns the older of a group's own pause and that of all groups.
     #[must_use]
-    pub fn pause(&self, broker: &str) -> Option<&Given> {
+    pub fn pause(&self, broker: &str) -> Option<&DirectiveOrigin> {
         let pauses =
             [broker, ALL_GROUPS].into_iter().filter_map(|name| self.directive(name, Directive::Pause));
         pauses.min_by_key(|given| given.origin.unix_ms)
@@ -49,7 +49,7 @@ impl RouteInfo {
         let SetDirective { broker, directive, reason, .. } = set.clone();
         let key = (broker.clone(), directive);
         let first = self.directives.remove(&key).map_or_else(|| origin.clone(), |given| given.origin);
-        self.directives.extend(reason.clone().map(|reason| (key, Given { origin: first, reason })));
+        self.directives.extend(reason.clone().map(|reason| (key, DirectiveOrigin { origin: first, reason })));
         if directive == Directive::Drain {
             self.set_drain(at, &SetDrain { broker, drained: reason.is_some() }, origin, events);
         } else {

@@ -10,7 +10,7 @@ use crate::command::{Lines, Name, SettingsReport};
 use crate::limits::MISSED_EDITS_MAX;
 use crate::outcome::{Event, Outcome};
 use crate::route_info::RouteInfo;
-use crate::route_info::tables::GivenSettings;
+use crate::route_info::tables::ReportedSettings;
 use crate::settings::{default_value, is_valid};
 use std::sync::Arc;
 
@@ -45,7 +45,7 @@ impl RouteInfo {
         events: &mut Vec<Event>,
     ) -> Outcome {
         let (before, missed_before) = (Arc::clone(&self.given), Arc::clone(&self.missed_edits));
-        let mut given = GivenSettings::clone(&before);
+        let mut given = ReportedSettings::clone(&before);
         given.by_member.retain(|node, _| !report.former_members.contains(node));
         let earlier = given.by_member.insert(report.node, report.lines.clone());
         let updates = match &earlier {
@@ -68,7 +68,7 @@ impl RouteInfo {
             let in_effect = report.lines.iter().filter(|(key, line)| is_in_effect(key, line));
             given.last_from_a_file.extend(in_effect.map(|(key, line)| (key.clone(), line.clone())));
         }
-        let GivenSettings { by_member, last_from_a_file } = &mut given;
+        let ReportedSettings { by_member, last_from_a_file } = &mut given;
         // A line that would open the cluster stays known, so that it is no edit if it comes back.
         last_from_a_file.retain(|key, value| {
             by_member.values().any(|lines| lines.contains_key(key)) || self.access.is_weakened_by(key, value)
@@ -79,7 +79,7 @@ impl RouteInfo {
         Outcome::Done { changed: self.given != before || self.missed_edits != missed_before }
     }
 
-    fn note_as_missed(&mut self, edits: &[(Name, Name)], given: &GivenSettings) {
+    fn note_as_missed(&mut self, edits: &[(Name, Name)], given: &ReportedSettings) {
         if !self.cluster_version.has(Feature::MissedEdits) {
             return;
         }
@@ -99,7 +99,7 @@ impl RouteInfo {
         &self,
         earlier: &Lines,
         report: &SettingsReport,
-        given: &mut GivenSettings,
+        given: &mut ReportedSettings,
     ) -> Vec<(Name, Name)> {
         let is_edit = |(key, value): &(&Name, &Name)| {
             let is_known =
@@ -118,7 +118,7 @@ impl RouteInfo {
     }
 
     /// Returns the defaults of the settings that no member has anymore, if their values came from a file.
-    fn deletions(&self, earlier: &Lines, lines: &Lines, given: &mut GivenSettings) -> Vec<(Name, Name)> {
+    fn deletions(&self, earlier: &Lines, lines: &Lines, given: &mut ReportedSettings) -> Vec<(Name, Name)> {
         let values = self.setting_values();
         let mut defaults = Vec::new();
         for (key, line) in earlier.iter().filter(|(key, _)| !lines.contains_key(*key)) {

@@ -30,7 +30,7 @@ impl RouteInfo {
             self.detach(&key, &live, RemovedBy::Removal(removal.cause), events);
             count += 1;
         }
-        self.settle(at.position(), &touched, events);
+        self.repair_groups(at.position(), &touched, events);
         Outcome::Removed { count }
     }
 
@@ -56,7 +56,7 @@ impl RouteInfo {
     }
 
     /// Removes a broker from the live table, the filter servers and its group. This may leave the group
-    /// empty, so the caller must follow up with [`RouteInfo::settle`].
+    /// empty, so the caller must follow up with [`RouteInfo::repair_groups`].
     pub(super) fn detach(
         &mut self,
         key: &BrokerKey,
@@ -84,7 +84,7 @@ impl RouteInfo {
 
     /// Restores the invariants after brokers were detached. `touched` maps each affected broker group to its
     /// previous lowest id and address.
-    pub(super) fn settle(
+    pub(super) fn repair_groups(
         &mut self,
         at: Position,
         touched: &BTreeMap<Name, Option<(i64, Name)>>,

@@ -6,10 +6,10 @@ use crate::command::{Name, Origin};
 use crate::limits::HISTORY_BYTES_MAX;
 use crate::outcome::Event;
 use crate::route_info::tables::ring::CountedRecord;
-use crate::route_info::{AuditRecord, RouteInfo};
+use crate::route_info::{ChangeRecord, RouteInfo};
 
 /// Maximum number of records in the feed. The oldest is evicted first.
-pub const AUDIT_RECORDS_MAX: usize = 10_000;
+pub const FEED_RECORDS_MAX: usize = 10_000;
 
 /// Maximum topic records per command, so that one broker's first registration cannot evict the rest of the
 /// feed.
@@ -17,8 +17,8 @@ const TOPIC_RECORDS_PER_COMMAND_MAX: usize = 500;
 
 /// Returns whether any command in these consecutive records may have changed more topics than were recorded.
 #[must_use]
-pub fn may_lack_topics(records: &[&AuditRecord]) -> bool {
-    let topics = |command_records: &[&AuditRecord]| {
+pub fn may_lack_topics(records: &[&ChangeRecord]) -> bool {
+    let topics = |command_records: &[&ChangeRecord]| {
         command_records.iter().filter(|record| is_topic_event(&record.event)).count()
     };
     records
@@ -42,9 +42,9 @@ pub(super) fn is_arrival(event: &Event, events: &[Event]) -> bool {
 
 impl RouteInfo {
     /// Returns the feed's records after `revision`, oldest first.
-    pub fn audit_after(&self, revision: u64) -> impl Iterator<Item = &AuditRecord> {
-        let later = self.audit().rev().take_while(|record| record.at.index > revision).count();
-        (self.audit.len() - later..self.audit.len()).filter_map(|at| self.audit.get(at))
+    pub fn changes_after(&self, revision: u64) -> impl Iterator<Item = &ChangeRecord> {
+        let later = self.change_feed().rev().take_while(|record| record.at.index > revision).count();
+        (self.feed.len() - later..self.feed.len()).filter_map(|at| self.feed.get(at))
     }
 
     /// Returns the revision after which no record has been evicted from the feed.
@@ -54,8 +54,8 @@ impl RouteInfo {
     }
 
     /// Returns the oldest record, if older ones may have been evicted.
-    pub(super) fn feed_horizon(&self) -> Option<&AuditRecord> {
-        self.audit.oldest_if_full(AUDIT_RECORDS_MAX, HISTORY_BYTES_MAX)
+    pub(super) fn feed_horizon(&self) -> Option<&ChangeRecord> {
+        self.feed.oldest_if_full(FEED_RECORDS_MAX, HISTORY_BYTES_MAX)
     }
 
     /// Adds the events of one command to the feed.
@@ -75,21 +75,21 @@ impl RouteInfo {
                 }
                 _ => {}
             }
-            let record = AuditRecord { at, origin: origin.clone(), event: event.clone() };
-            self.audit.push(CountedRecord::truncated(record));
+            let record = ChangeRecord { at, origin: origin.clone(), event: event.clone() };
+            self.feed.push(CountedRecord::truncated(record));
         }
-        self.audit.trim(AUDIT_RECORDS_MAX, HISTORY_BYTES_MAX);
+        self.feed.trim(FEED_RECORDS_MAX, HISTORY_BYTES_MAX);
     }
 
     /// Enforces the limits on a feed loaded from a snapshot.
     pub(in crate::route_info) fn bound_loaded_feed(&mut self) {
-        self.audit.truncate_names();
-        self.audit.trim(AUDIT_RECORDS_MAX, HISTORY_BYTES_MAX);
+        self.feed.truncate_names();
+        self.feed.trim(FEED_RECORDS_MAX, HISTORY_BYTES_MAX);
     }
 
     /// Returns the size of the feed, as counted against [`HISTORY_BYTES_MAX`].
     #[must_use]
     pub fn history_bytes(&self) -> usize {
-        self.audit.bytes()
+        self.feed.bytes()
     }
 }

@@ -8,7 +8,7 @@ pub(super) mod feed;
 pub(super) mod recall;
 
 use super::history::feed::{is_arrival, is_topic_event};
-use super::{AuditRecord, RouteInfo, Section};
+use super::{ChangeRecord, RouteInfo, Section};
 use crate::Position;
 use crate::cluster_version::Feature;
 use crate::command::{Change, Command, Registration};
@@ -23,25 +23,25 @@ const EXAMPLE_TOPICS: usize = 3;
 impl RouteInfo {
     /// Returns the history, oldest first. Before cluster version 6, this is the change feed.
     #[must_use]
-    pub fn history(&self) -> Vec<&AuditRecord> {
+    pub fn history(&self) -> Vec<&ChangeRecord> {
         if !self.has_history() {
-            return self.audit().collect();
+            return self.change_feed().collect();
         }
-        let mut records: Vec<&AuditRecord> = self.history.iter().collect();
+        let mut records: Vec<&ChangeRecord> = self.history.iter().collect();
         records.sort_by_key(|record| record.at);
         records
     }
 
     /// Returns one section of the history, oldest first. Empty before cluster version 6.
-    pub fn history_section(&self, section: Section) -> impl DoubleEndedIterator<Item = &AuditRecord> {
+    pub fn history_section(&self, section: Section) -> impl DoubleEndedIterator<Item = &ChangeRecord> {
         self.history.section(section).iter()
     }
 
     /// Returns the first record of the period for which all of these sections are complete.
     #[must_use]
-    pub fn history_start(&self, sections: &[Section]) -> Option<&AuditRecord> {
+    pub fn history_start(&self, sections: &[Section]) -> Option<&ChangeRecord> {
         if !self.has_history() {
-            return self.audit.get(0);
+            return self.feed.get(0);
         }
         let horizons = sections.iter().filter_map(|section| self.history.horizon(*section));
         horizons.max_by_key(|record| record.at).or_else(|| self.history.iter().min_by_key(|record| record.at))
@@ -63,7 +63,7 @@ impl RouteInfo {
 
     /// Like [`RouteInfo::may_have_removed`], but an evicted record does not count.
     pub fn has_removed(&self, revision: u64, matches: impl Fn(&Event) -> bool) -> bool {
-        let ring = if self.has_history() { self.history.section(Section::Removals) } else { &self.audit };
+        let ring = if self.has_history() { self.history.section(Section::Removals) } else { &self.feed };
         ring.iter().rev().take_while(|record| record.at.index > revision).any(|record| matches(&record.event))
     }
 
@@ -73,7 +73,7 @@ impl RouteInfo {
 
     /// Starts the history with the feed's records, when the cluster reaches version 6.
     pub(super) fn begin_history(&mut self) {
-        for record in self.audit.iter() {
+        for record in self.feed.iter() {
             self.history.push(record.clone());
         }
     }
@@ -108,7 +108,7 @@ impl RouteInfo {
                 .unwrap_or_else(|| event.clone())
         });
         for event in summary.into_iter().chain(recorded) {
-            self.history.push(AuditRecord { at, origin: command.origin.clone(), event });
+            self.history.push(ChangeRecord { at, origin: command.origin.clone(), event });
         }
     }
 }

@@ -13,10 +13,11 @@ use crate::directives::Directive;
 use crate::format::{self, FormatError};
 use crate::overrides::AddressView;
 use crate::route_info::tables::facts::{Deletion, Tenure};
-use crate::route_info::tables::{GivenSettings, MissedEdits, group_notes};
+use crate::route_info::tables::{MissedEdits, ReportedSettings, group_notes};
 use crate::route_info::topics::queue_data::QueueData;
 use crate::route_info::{
-    AuditRecord, BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, Given, RouteInfo, StateHash, Topic,
+    BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, ChangeRecord, DirectiveOrigin, RouteInfo, StateHash,
+    Topic,
 };
 use crate::snapshots::CHUNK_BYTES_MAX;
 use crate::user::User;
@@ -57,7 +58,7 @@ pub(in crate::route_info) enum Record {
     /// A deleted topic.
     Deleted(Name, Position),
     /// A record of the change feed.
-    Audit(AuditRecord),
+    Feed(ChangeRecord),
     /// The last record.
     End {
         /// Number of preceding records.
@@ -87,7 +88,7 @@ pub(in crate::route_info) enum Record {
     /// An address view and its name. Since version 6.
     AddressView(Name, Arc<AddressView>),
     /// A record of the history. Since version 6.
-    History(AuditRecord),
+    History(ChangeRecord),
     /// The notes of a controlled group. Since version 7.
     GroupNotes(Name, GroupNotes),
     /// Queues that topics have on a broker group. These records are sorted, and numbered from 0. Since version 7.
@@ -96,7 +97,7 @@ pub(in crate::route_info) enum Record {
     /// version 7.
     CompactTopic(Name, Position, Vec<u32>),
     /// A directive for a broker name. Since version 7.
-    Directive((Name, Directive), Given),
+    Directive((Name, Directive), DirectiveOrigin),
     /// A broker name whose master is suspended, and the origin of the suspension. Since version 8.
     Suspension(Name, Origin),
     /// A deleted topic that was recreated on purpose. Since version 8.
@@ -108,7 +109,7 @@ pub(in crate::route_info) enum Record {
     /// A live broker and the origin of its registration. Since version 9.
     BrokerOrigin(BrokerKey, Origin),
     /// The access settings, their last change, and what the members' settings say. Every snapshot has it since version 10.
-    Policy(Arc<AccessPolicy>, Position, Arc<GivenSettings>),
+    Policy(Arc<AccessPolicy>, Position, Arc<ReportedSettings>),
     /// The edits of settings that members have missed, if any. Since version 11.
     MissedEdits(Arc<MissedEdits>),
 }
@@ -154,7 +155,7 @@ impl Record {
             Self::StaticInfo(..) => 7,
             Self::Namespace(_) | Self::Kv(..) => 8,
             Self::Deleted(..) | Self::Recreated(..) => 9,
-            Self::Audit(_) => 10,
+            Self::Feed(_) => 10,
             Self::EvictionGuard(_) => 11,
             Self::MemberAddresses(..) => 12,
             Self::Acknowledged(..) => 13,
@@ -226,7 +227,7 @@ impl RouteInfo {
             access_version,
             given,
             missed_edits,
-            audit,
+            feed,
             history,
             brokers_version,
             settings_version,
@@ -282,7 +283,7 @@ impl RouteInfo {
                 Record::Deleted(topic.clone(), at)
             }
         });
-        let audit = audit.iter().map(|record| Record::Audit(record.clone()));
+        let feed = feed.iter().map(|record| Record::Feed(record.clone()));
         let guard = eviction_guard.map(Record::EvictionGuard);
         let addresses = member_addresses.iter().map(|(node, at)| Record::MemberAddresses(*node, at.clone()));
         let acknowledged = acknowledged.iter().map(|(key, until)| Record::Acknowledged(key.clone(), *until));
@@ -296,7 +297,7 @@ impl RouteInfo {
             .chain(statics)
             .chain(kv)
             .chain(deleted)
-            .chain(audit)
+            .chain(feed)
             .chain(guard)
             .chain(addresses)
             .chain(acknowledged)

@@ -10,7 +10,7 @@ use crate::route_info::tables::facts::{Deletion, Tenure};
 use crate::route_info::tables::group_notes;
 use crate::route_info::topics::queue_data::{QueueData, QueueDataPool};
 use crate::route_info::topics::table::TopicTable;
-use crate::route_info::{AuditRecord, BrokerData, BrokerKey, BrokerLiveInfo, Given, RouteInfo};
+use crate::route_info::{BrokerData, BrokerKey, BrokerLiveInfo, ChangeRecord, DirectiveOrigin, RouteInfo};
 use crate::user::User;
 use crate::{ClusterVersion, Position, Settings};
 use imbl::{OrdMap, OrdSet};
@@ -156,7 +156,7 @@ fn queue_bytes((broker, queue): &QueueData) -> Vec<u8> {
     out
 }
 
-fn hash_records<'a>(records: impl Iterator<Item = &'a AuditRecord>) -> u128 {
+fn hash_records<'a>(records: impl Iterator<Item = &'a ChangeRecord>) -> u128 {
     let mut h = Hasher::new();
     for record in records {
         h.position(record.at);
@@ -189,7 +189,7 @@ impl RouteInfo {
             access_version,
             given,
             missed_edits,
-            audit,
+            feed,
             history,
             brokers_version,
             settings_version,
@@ -231,7 +231,8 @@ impl RouteInfo {
             ("static_topics".into(), hash_static_topics(static_topics)),
             ("kv".into(), hash_kv(kv)),
             ("settings".into(), hash_settings(settings)),
-            ("audit".into(), hash_records(audit.iter())),
+            // Nodes compare the parts by name, so the change feed keeps this one.
+            ("audit".into(), hash_records(feed.iter())),
             ("versions".into(), versions.finish()),
         ];
         // Omitted while empty, so that older builds compute the same hash.
@@ -383,7 +384,7 @@ fn hash_settings(settings: &Settings) -> u128 {
 
 fn hash_overrides(
     drains: &OrdMap<Name, Origin>,
-    directives: &OrdMap<(Name, Directive), Given>,
+    directives: &OrdMap<(Name, Directive), DirectiveOrigin>,
     views: &OrdMap<Name, Arc<AddressView>>,
 ) -> u128 {
     let mut h = Hasher::new();

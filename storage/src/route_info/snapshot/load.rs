@@ -213,7 +213,7 @@ impl Loader {
             }
             Record::StaticInfo(topic, broker, info) => return self.load_static_info(topic, broker, info),
             Record::Kv(namespace, key, value) => return self.load_kv(&namespace, key, value),
-            Record::Audit(record) => self.state.audit.push(CountedRecord::unmodified(record)),
+            Record::Feed(record) => self.state.feed.push(CountedRecord::unmodified(record)),
             Record::Policy(access, at, given) => {
                 (self.state.access, self.state.access_version, self.state.given) = (access, at, given);
             }

@@ -9,7 +9,7 @@ pub(super) mod size;
 pub(super) mod topic_row;
 
 use super::tables::facts::{Deletion, Tenure};
-use super::tables::ring::{AuditRecord, Ring};
+use super::tables::ring::{ChangeRecord, Ring};
 use super::tables::sections::History;
 use super::topics::queue_data::QueueDataPool;
 use super::topics::recent_changes::TopicChanges;
@@ -45,7 +45,7 @@ impl BrokerKey {
 
 /// Who gave a directive, when and why. Stored from cluster version 7.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Given {
+pub struct DirectiveOrigin {
     /// The command that first gave it.
     pub origin: Origin,
     /// The operator's words. May be empty.
@@ -124,7 +124,7 @@ pub struct BodyDigest {
 
 /// What the members' settings say. Stored from cluster version 10.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct GivenSettings {
+pub(super) struct ReportedSettings {
     /// By node id.
     pub(super) by_member: BTreeMap<u64, Lines>,
     /// For each cluster setting, the last value that a member has brought.
@@ -157,10 +157,10 @@ pub struct RouteInfo {
     pub(super) access: Arc<AccessPolicy>,
     /// See [`RouteInfo::access_version`].
     pub(super) access_version: Position,
-    pub(super) given: Arc<GivenSettings>,
+    pub(super) given: Arc<ReportedSettings>,
     pub(super) missed_edits: Arc<MissedEdits>,
     /// The change feed.
-    pub(super) audit: Ring,
+    pub(super) feed: Ring,
     pub(super) history: History,
     /// Derived: broker group → topics changed by its recent registrations.
     pub(super) topic_changes: OrdMap<Name, TopicChanges>,
@@ -196,7 +196,7 @@ pub struct RouteInfo {
     /// Broker name → which node suspended its master and when.
     pub(super) suspensions: OrdMap<Name, Origin>,
     /// By broker name.
-    pub(super) directives: OrdMap<(Name, Directive), Given>,
+    pub(super) directives: OrdMap<(Name, Directive), DirectiveOrigin>,
     /// Address views by name.
     pub(super) views: OrdMap<Name, Arc<AddressView>>,
 }
@@ -213,6 +213,12 @@ impl RouteInfo {
     #[must_use]
     pub fn revision(&self) -> Option<LogId> {
         self.revision
+    }
+
+    /// Returns the revision, which is 0 before the first entry.
+    #[must_use]
+    pub fn applied_index(&self) -> u64 {
+        self.revision.map_or(0, |id| id.index)
     }
 
     /// Looks up the group with this broker name.
@@ -291,8 +297,8 @@ impl RouteInfo {
     }
 
     /// Returns the change feed, oldest first. It is bounded in both records and bytes.
-    pub fn audit(&self) -> impl ExactSizeIterator<Item = &AuditRecord> + DoubleEndedIterator {
-        self.audit.iter()
+    pub fn change_feed(&self) -> impl ExactSizeIterator<Item = &ChangeRecord> + DoubleEndedIterator {
+        self.feed.iter()
     }
 
     /// Returns the position of the last command that changed route data other than a topic's own queues and

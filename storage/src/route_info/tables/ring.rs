@@ -25,7 +25,7 @@ const TRUNCATION_MARK: &str = "…";
 
 /// One record in the change feed or the history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AuditRecord {
+pub struct ChangeRecord {
     /// Log position of the command.
     pub at: Position,
     /// The command's origin.
@@ -38,18 +38,18 @@ pub struct AuditRecord {
 /// copies the first and last 64 elements of a ring.
 #[derive(Debug, Clone)]
 pub(in crate::route_info) struct CountedRecord {
-    record: Arc<AuditRecord>,
+    record: Arc<ChangeRecord>,
     bytes: usize,
 }
 
 impl CountedRecord {
-    pub(in crate::route_info) fn truncated(mut record: AuditRecord) -> Self {
+    pub(in crate::route_info) fn truncated(mut record: ChangeRecord) -> Self {
         for_each_name(&mut record, truncate);
         Self::unmodified(record)
     }
 
     /// For loading: a snapshot's hash covers its records as written.
-    pub(in crate::route_info) fn unmodified(mut record: AuditRecord) -> Self {
+    pub(in crate::route_info) fn unmodified(mut record: ChangeRecord) -> Self {
         let mut bytes = RECORD_BYTES;
         for_each_name(&mut record, |name| bytes += NAME_BYTES + name.len());
         Self { record: Arc::new(record), bytes }
@@ -66,11 +66,11 @@ impl Ring {
     /// Returns the records, oldest first.
     pub(in crate::route_info) fn iter(
         &self,
-    ) -> impl ExactSizeIterator<Item = &AuditRecord> + DoubleEndedIterator {
+    ) -> impl ExactSizeIterator<Item = &ChangeRecord> + DoubleEndedIterator {
         self.records.iter().map(|counted| &*counted.record)
     }
 
-    pub(in crate::route_info) fn get(&self, index: usize) -> Option<&AuditRecord> {
+    pub(in crate::route_info) fn get(&self, index: usize) -> Option<&ChangeRecord> {
         Some(&self.records.get(index)?.record)
     }
 
@@ -107,7 +107,7 @@ impl Ring {
         &self,
         records_max: usize,
         bytes_max: usize,
-    ) -> Option<&AuditRecord> {
+    ) -> Option<&ChangeRecord> {
         self.get(0).filter(|_| self.len() >= records_max || self.bytes + RECORD_BYTES_MAX > bytes_max)
     }
 
@@ -119,7 +119,7 @@ impl Ring {
     }
 }
 
-fn for_each_name(record: &mut AuditRecord, mut visit: impl FnMut(&mut Name)) {
+fn for_each_name(record: &mut ChangeRecord, mut visit: impl FnMut(&mut Name)) {
     visit(&mut record.origin.peer);
     record.event.for_each_name(&mut visit);
 }

@@ -1,6 +1,6 @@
 //! The sections of the history. Each has its own ring, so that one kind of record cannot evict another.
 
-use super::ring::{AuditRecord, CountedRecord, Ring};
+use super::ring::{ChangeRecord, CountedRecord, Ring};
 use crate::controller::GroupChange;
 use crate::limits::{SECTION_BYTES_MAX, SECTION_RECORDS_MAX};
 use crate::outcome::{Event, PermissionCause};
@@ -60,7 +60,7 @@ pub(in crate::route_info) struct History(Arc<[Ring; Section::Kv as usize + 1]>);
 
 impl History {
     /// Returns all records, one section after the other.
-    pub(in crate::route_info) fn iter(&self) -> impl Iterator<Item = &AuditRecord> {
+    pub(in crate::route_info) fn iter(&self) -> impl Iterator<Item = &ChangeRecord> {
         self.0.iter().flat_map(Ring::iter)
     }
 
@@ -69,12 +69,12 @@ impl History {
     }
 
     /// Returns the oldest record of a section that may have evicted older ones.
-    pub(in crate::route_info) fn horizon(&self, section: Section) -> Option<&AuditRecord> {
+    pub(in crate::route_info) fn horizon(&self, section: Section) -> Option<&ChangeRecord> {
         self.section(section).oldest_if_full(SECTION_RECORDS_MAX, SECTION_BYTES_MAX)
     }
 
     /// Returns `false` if the history omits this kind of record.
-    pub(in crate::route_info) fn push(&mut self, record: AuditRecord) -> bool {
+    pub(in crate::route_info) fn push(&mut self, record: ChangeRecord) -> bool {
         let Some(section) = Section::of(&record.event) else { return false };
         let ring = &mut Arc::make_mut(&mut self.0)[section as usize];
         ring.push(CountedRecord::truncated(record));

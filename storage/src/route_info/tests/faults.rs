@@ -236,11 +236,11 @@ fn history_is_bounded_and_one_command_cannot_flush_it() {
     let many: Vec<(&str, i32)> = many.iter().map(|t| (&**t, 4)).collect();
     w.reg(Reg::new("c", "b", 0, "x").topics(&many));
     assert_eq!(w.events.len(), 11_001);
-    let first = w.table.audit().next().unwrap();
+    let first = w.table.change_feed().next().unwrap();
     assert_eq!((first.at, &*first.origin.peer), (Position { index: 1, number: 0 }, "10.0.0.9:4711"));
     for n in 0..40 {
         let again: Vec<(&str, i32)> = many.iter().map(|(t, _)| (*t, n + 5)).collect();
         w.reg(Reg::new("c", "b", 0, "x").topics(&again).version(i64::from(n) + 2));
     }
-    assert_eq!(w.table.audit().len(), crate::route_info::AUDIT_RECORDS_MAX);
+    assert_eq!(w.table.change_feed().len(), crate::route_info::FEED_RECORDS_MAX);
 }

@@ -4,7 +4,7 @@ use super::world::{Reg, World, asked, command};
 use crate::limits::{HISTORY_BYTES_MAX, HISTORY_NAME_BYTES_MAX, TOPIC_BYTES_MAX};
 use crate::outcome::Event;
 use crate::route_info::tables::ring::{CountedRecord, Ring};
-use crate::route_info::{AUDIT_RECORDS_MAX, AuditRecord, RouteInfo};
+use crate::route_info::{ChangeRecord, FEED_RECORDS_MAX, RouteInfo};
 use crate::testing::snapshots::reloaded;
 use crate::{LogId, Position};
 
@@ -19,7 +19,7 @@ fn register_and_unregister(w: &mut World, round: usize, topics: usize, name_byte
 
 /// Returns the encoded size of the history.
 fn stored_bytes(table: &RouteInfo) -> usize {
-    table.audit().map(|record| crate::format::encode("record", record).unwrap().len()).sum()
+    table.change_feed().map(|record| crate::format::encode("record", record).unwrap().len()).sum()
 }
 
 #[test]
@@ -28,9 +28,9 @@ fn huge_names_are_truncated_in_the_history() {
     for round in 0..3 {
         register_and_unregister(&mut w, round, 14, 1 << 20);
     }
-    let records = w.table.audit().len();
+    let records = w.table.change_feed().len();
     assert!(stored_bytes(&w.table) < records * (HISTORY_NAME_BYTES_MAX + 200), "{records} records");
-    let shortened = w.table.audit().find_map(|record| match &record.event {
+    let shortened = w.table.change_feed().find_map(|record| match &record.event {
         Event::TopicNew { topic, .. } => Some(topic.clone()),
         _ => None,
     });
@@ -50,11 +50,11 @@ fn history_stays_within_its_byte_limit() {
     let bytes = w.table.history_bytes();
     assert!(bytes <= HISTORY_BYTES_MAX && bytes + 2 * TOPIC_BYTES_MAX > HISTORY_BYTES_MAX, "{bytes}");
     // Names within the limit are not truncated, and the newest records are kept.
-    assert!(w.table.audit().all(|record| match &record.event {
+    assert!(w.table.change_feed().all(|record| match &record.event {
         Event::TopicNew { topic, .. } | Event::TopicGone { topic, .. } => topic.len() == TOPIC_BYTES_MAX,
         _ => true,
     }));
-    assert_eq!(w.table.audit().next_back().unwrap().at.index, w.next);
+    assert_eq!(w.table.change_feed().next_back().unwrap().at.index, w.next);
     assert_eq!(reloaded(&w.table).state_hash(), w.table.state_hash());
 }
 
@@ -64,20 +64,20 @@ fn oversized_history_is_trimmed_on_load() {
     let mut w = World::default();
     register_and_unregister(&mut w, 0, 2, 1 << 20);
     let mut stored = w.table.clone();
-    let record = |number: u32, topic: String| AuditRecord {
+    let record = |number: u32, topic: String| ChangeRecord {
         at: Position { index: 1, number },
         origin: command(asked("c", "b", "a")).origin,
         event: Event::TopicGone { topic: topic.into(), broker: None },
     };
-    stored.audit = Ring::default();
-    for number in 0..AUDIT_RECORDS_MAX as u32 {
+    stored.feed = Ring::default();
+    for number in 0..FEED_RECORDS_MAX as u32 {
         let record = record(number, format!("{number:05}{}", "n".repeat(5_000)));
-        stored.audit.push(CountedRecord::unmodified(record));
+        stored.feed.push(CountedRecord::unmodified(record));
     }
     assert!(stored_bytes(&stored) > 2 * HISTORY_BYTES_MAX);
 
-    let mut applied = RouteInfo { audit: Ring::default(), ..stored.clone() };
-    for old in stored.audit() {
+    let mut applied = RouteInfo { feed: Ring::default(), ..stored.clone() };
+    for old in stored.change_feed() {
         applied.record_in_feed(old.at, &old.origin, std::slice::from_ref(&old.event));
     }
     let mut loaded = reloaded(&stored);

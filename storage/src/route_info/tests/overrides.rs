@@ -74,7 +74,7 @@ fn views_can_be_replaced_but_not_added_at_the_limit() {
 
 #[test]
 fn version_6_values_match_golden_and_need_version_6() {
-    let cluster = |event| Change::RecordClusterEvent(Box::new(event));
+    let cluster = |event| Change::ClusterAction(Box::new(event));
     let removed = |cause| removal("c", "b", "a", Some(Position { index: 3, number: 0 }), cause, None);
     let changes = vec![
         ("set_drain", drain("b", true)),

@@ -5,7 +5,7 @@ use super::world::{Reg, World};
 use crate::command::{ClusterEvent, PutKv};
 use crate::limits::SECTION_RECORDS_MAX;
 use crate::outcome::Event;
-use crate::route_info::{AUDIT_RECORDS_MAX, Section};
+use crate::route_info::{FEED_RECORDS_MAX, Section};
 use crate::{Change, ClusterVersion, Outcome};
 
 /// A broker with its own topics.
@@ -34,7 +34,7 @@ fn mass_restart_adds_three_records_per_broker_and_evicts_nothing() {
         w.unreg("c", &format!("b{number}"), &format!("a:{number}"));
         w.reg(broker(number, 600, 4));
     }
-    assert_eq!(w.table.audit().len(), AUDIT_RECORDS_MAX);
+    assert_eq!(w.table.change_feed().len(), FEED_RECORDS_MAX);
     assert_eq!(w.table.history().len(), before + 3 * 25);
     assert_eq!((count(&w, Section::Admin), count(&w, Section::Topics)), (2, 1));
     assert!(w.table.history().is_sorted_by_key(|record| record.at));
@@ -93,8 +93,8 @@ fn repeated_and_outdated_cluster_events_are_dropped() {
     let leader = |term| ClusterEvent::LeaderElected { node: 1, term };
     let members = |last| ClusterEvent::MembersChanged { voters: vec![1, last], learners: Vec::new() };
     let events = [leader(2), members(2), leader(2), leader(1), members(2), leader(3), members(3), members(2)];
-    let recorded = events
-        .map(|event| w.run(Change::RecordClusterEvent(Box::new(event))) == Outcome::Done { changed: true });
+    let recorded =
+        events.map(|event| w.run(Change::ClusterAction(Box::new(event))) == Outcome::Done { changed: true });
     assert_eq!(recorded, [true, true, false, false, false, true, true, true]);
-    assert_eq!((count(&w, Section::Cluster), w.table.audit().len()), (5, 0));
+    assert_eq!((count(&w, Section::Cluster), w.table.change_feed().len()), (5, 0));
 }

@@ -50,8 +50,8 @@ fn suspension_is_stored_hashed_and_recorded() {
     let mut w = suspended();
     assert!(w.table.brokers_version() > before.brokers_version(), "cached routes must be checked again");
     assert!(w.table.state_hash().differing(&before.state_hash()).contains(&"suspensions"));
-    assert_eq!(w.table.audit().last().map(|record| &record.event), w.events.first());
-    assert_eq!(w.table.history_section(Section::Brokers).last(), w.table.audit().last());
+    assert_eq!(w.table.change_feed().last().map(|record| &record.event), w.events.first());
+    assert_eq!(w.table.history_section(Section::Brokers).last(), w.table.change_feed().last());
     w.table = reloaded(&w.table);
     assert!(w.table.suspended_masters().map(|key| key.address).eq(["m"]));
     assert_eq!(w.route("t1"), "b:4/6", "the registered queues are untouched");

@@ -72,7 +72,7 @@ impl Writer {
         database.put(POINTER_KEY, record)?;
         database.sync()?;
         drop(database);
-        settle(&self.directory, &pointer)?.write(&self.directory)?;
+        reopen_until_stable(&self.directory, &pointer)?.write(&self.directory)?;
         Ok(pointer)
     }
 }
@@ -118,7 +118,7 @@ impl Drop for Writer {
 /// Opens, reads back and closes the database until doing so no longer changes its files. The resulting seal
 /// then stays valid no matter when a later reader is interrupted. This also ensures that a snapshot is
 /// committed only after it has been read in full.
-fn settle(directory: &Path, pointer: &Pointer) -> Result<Seal, SnapshotError> {
+fn reopen_until_stable(directory: &Path, pointer: &Pointer) -> Result<Seal, SnapshotError> {
     let mut before = None;
     for _ in 0..SETTLE_ROUNDS_MAX {
         let database = Database::open(directory)?;

@@ -8,9 +8,9 @@ use super::received::ReceivedRegistration;
 use super::topic_check::TopicCheck;
 use crate::liveness::{RegistrationStatus, Strength};
 use crate::namesrv::handlers::replies;
+use crate::namesrv::service::Progress;
 use crate::namesrv::service::sender::Sender;
 use crate::namesrv::service::tally::Tally;
-use crate::namesrv::service::{Progress, revision_of};
 use crate::remoting::protocol::registration::RegistrationHeader;
 use crate::remoting::protocol::{ReadOptions, Reply};
 use bytes::Bytes;
@@ -201,7 +201,7 @@ impl PendingRegistration {
             && table.live(self.received.key()).is_some()
             && table.group_version(self.received.broker()) == version;
         if is_confirmed {
-            return self.accept(revision_of(&table));
+            return self.accept(table.applied_index());
         }
         Progress::Ordered(Box::pin(self.start_over()))
     }

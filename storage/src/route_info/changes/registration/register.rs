@@ -98,7 +98,7 @@ impl RouteInfo {
                 let lowest = self.groups.get(&live.broker).and_then(|g| g.lowest().cloned());
                 let name = live.broker.clone();
                 self.detach(key, &live, *cause, events);
-                self.settle(at, &BTreeMap::from([(name, lowest)]), events);
+                self.repair_groups(at, &BTreeMap::from([(name, lowest)]), events);
             }
         }
         if let Some(id) = plan.former_id {

@@ -198,6 +198,19 @@ fn keep_running_master(seen: &Observed<'_>, unix_ms: u64) -> Option<Update> {
     is_valid.then_some(Update { group, change: GroupChange::Confirmed { id, master_epoch } })
 }
 
+/// Records the epoch in an adopted master's proposal of a set, if all that the brokers showed was lower. The master
+/// ignores a state with a lower epoch, and would wait for good if a slave of its set died.
+pub(super) fn correct_adopted_epoch(group: &ControlledGroup, id: i64, master_epoch: i32) -> Option<Update> {
+    let is_adopted = group.phase == GroupPhase::Active
+        && group.master == Some(id)
+        && group.notes.adopted_epoch == Some(group.master_epoch);
+    (is_adopted && master_epoch > group.master_epoch).then(|| {
+        let notes = GroupNotes { adopted_epoch: Some(master_epoch), ..group.notes.clone() };
+        let group = ControlledGroup { master_epoch, notes, ..group.clone() };
+        Update { group, change: GroupChange::Confirmed { id, master_epoch } }
+    })
+}
+
 /// Elects `wanted`, or the best running replica, whether or not it has all acknowledged messages. An unknown
 /// or outdated group keeps its running master, unless another replica is wanted.
 pub(in crate::controller) fn force_election(

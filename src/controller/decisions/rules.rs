@@ -92,7 +92,10 @@ pub(in crate::controller) fn decide(
         GroupRequest::AlterSet { master, master_epoch, set } => {
             match check_set(seen, *master, *master_epoch, set) {
                 Ok(()) => admit(&recovery::with_missed_replicas(seen, &set.members), set, target),
-                Err(reply) => reply.with("newSyncStateSetEpoch", "0").into(),
+                Err(reply) => Decision {
+                    update: recovery::correct_adopted_epoch(&seen.group, *master, *master_epoch),
+                    ..reply.with("newSyncStateSetEpoch", "0").into()
+                },
             }
         }
         GroupRequest::Clean { ids, even_if_alive } => clean(seen, ids, *even_if_alive),

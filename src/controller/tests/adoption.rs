@@ -165,3 +165,26 @@ fn higher_epoch_proves_a_later_election_only_in_a_group_that_this_controller_has
     }
     assert_eq!(ahead(&adopted_alone(), 2, next), None);
 }
+
+#[test]
+fn master_that_was_adopted_under_an_earlier_epoch_corrects_it_with_its_proposal() {
+    let sightings = [heard(1, 0), heard(2, 0)];
+    let ask = |group: &ControlledGroup, master, master_epoch, epoch| {
+        let set = SyncStateSet { members: [1, 2].into(), epoch };
+        Fleet::new(1, group).ask(&GroupRequest::AlterSet { master, master_epoch, set }, &sightings)
+    };
+    let adopted = adopted_alone();
+    let own = adopted.master_epoch + 2;
+    let decision = ask(&adopted, 1, own, 7);
+    let corrected = decision.update.expect("the master's epoch should be recorded").group;
+    assert_ne!(decision.reply.code, 0, "the master has not taken the adopted set yet");
+    assert_eq!((corrected.master_epoch, &corrected.sync_state_set), (own, &adopted.sync_state_set));
+    assert!(adopted.may_become(&corrected));
+    assert_eq!(election::without_master(&corrected).master_epoch, own + 1_001);
+    assert_eq!(ask(&corrected, 1, own, corrected.set_epoch).reply.code, 0);
+
+    // Not another replica, a delayed proposal, or a master that this controller has elected.
+    for (group, master, epoch) in [(&adopted, 2, own), (&corrected, 1, own - 1), (&three(), 1, own)] {
+        assert!(ask(group, master, epoch, 7).update.is_none(), "replica {master} in epoch {epoch}");
+    }
+}

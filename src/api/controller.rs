@@ -26,8 +26,9 @@ pub(crate) struct ElectRequest {
     /// Allows a winner that may lack acknowledged messages.
     #[serde(default)]
     pub(crate) force: bool,
-    /// Stop the master first, and answer once the winner serves, within 7 minutes. Ignored with `force`.
-    #[serde(default)]
+    /// Stop the master first, and answer once the winner serves, within 7 minutes. With `false`, the election is held at
+    /// once, and can lose messages. Ignored with `force`.
+    #[serde(default = "fence_by_default")]
     pub(crate) fence: bool,
     /// With `fence`, allows a winner that fails to copy the master's topics.
     // Nodes of 0.3.0 refuse a field that they do not know.
@@ -36,6 +37,10 @@ pub(crate) struct ElectRequest {
     /// Return a preview, and change nothing.
     #[serde(default)]
     pub(crate) dry_run: bool,
+}
+
+fn fence_by_default() -> bool {
+    true
 }
 
 /// A group as another controller reports it.

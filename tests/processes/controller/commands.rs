@@ -41,9 +41,9 @@ async fn status_shows_the_lag_and_elect_switches_over_within_the_set() {
     until_prints(0, &format!("controller elect {NAME} --id 1 --http {}", node.http()), "already the master");
     assert_eq!(state(&node).await, State::new(Some(1), 1, &[1, 2], 3));
 
-    // Without `fence`, the route answers at once.
+    // Without a fence, the route answers at once.
     let printed =
-        crate::compatibility::http::json(&node, "POST", "/api/v1/controller/elect", r#"{"broker":"g"}"#)
+        crate::compatibility::http::json(&node, "POST", "/api/v1/controller/elect", r#"{"broker":"g","fence":false}"#)
             .to_string();
     assert!(printed.contains("epoch 2: an operator asked for a switchover"), "{printed}");
     assert_eq!(master.notice(2).await, State::new(Some(2), 2, &[2], 4));

@@ -70,6 +70,18 @@ async fn dry_run_changes_nothing_and_an_abort_is_explained() {
     assert!(refused.contains("Bytes at risk: 500") && refused.contains("not a running member"), "{refused}");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn http_api_fences_the_master_by_default() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let [_master, _slave] = broker::group(&[node.address], NAME, LONG_TIMEOUT).await;
+    let dry_run = format!(r#"{{"broker":"{NAME}","dryRun":true}}"#);
+    crate::process::until("the preview is lossless", || {
+        let answer = crate::compatibility::http::json(&node, "POST", "/api/v1/controller/elect", &dry_run);
+        answer["preview"]["winner"] == 2 && answer["risk"].is_null()
+    });
+}
+
 /// A 5.1.3 master never proposes to drop a member that it has not seen.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn master_that_sends_no_proposal_is_asked_whether_it_is_fenced() {

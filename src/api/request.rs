@@ -39,6 +39,11 @@ pub(crate) struct Request<Out> {
 }
 
 impl<Out> Request<Out> {
+    /// The check for lockouts is a POST only because it carries secrets.
+    pub(crate) fn is_change(&self) -> bool {
+        self.method != Method::GET && self.target != super::routes::LOCKOUTS.route.path
+    }
+
     /// Returns the same request, for a caller that takes the response as it is.
     pub(crate) fn raw(self) -> Request<Raw> {
         Request { method: self.method, target: self.target, body: self.body, response: PhantomData }

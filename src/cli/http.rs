@@ -9,7 +9,7 @@ use crate::client::http::{Download, parse, result, send};
 pub(crate) use crate::client::locate::Located;
 use crate::client::locate::{Locator, NotLocated};
 use crate::client::{CallError, HttpResponse};
-use hyper::{Method, StatusCode};
+use hyper::StatusCode;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ pub(crate) async fn read(
 impl HttpResponse {
     /// Converts the error response to a read into a failure.
     pub(crate) fn failure(&self, address: &str) -> Failure {
-        CallError::of_response(address, &Method::GET, self).into()
+        CallError::of_response(address, false, self).into()
     }
 }
 

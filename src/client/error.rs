@@ -7,7 +7,7 @@ use crate::remoting::protocol::remarks;
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::result;
 use crate::security::access::{NEEDED_ROLE_FIELD, explained, is_change};
-use hyper::{Method, StatusCode};
+use hyper::StatusCode;
 use std::fmt::Display;
 
 /// What became of a request.
@@ -103,26 +103,24 @@ impl CallError {
         )
     }
 
-    /// The HTTP port has not responded. `sent` is the request's method, unless it has not even connected.
-    pub(super) fn no_response(address: &str, sent: Option<&Method>, why: impl Display) -> Self {
-        let fate = sent.map_or(Fate::NotSent, |method| Fate::in_doubt(method != Method::GET));
+    /// The HTTP port has not responded. `sent` is whether the request is a change, unless it has not even connected.
+    pub(super) fn no_response(address: &str, sent: Option<bool>, why: impl Display) -> Self {
+        let fate = sent.map_or(Fate::NotSent, Fate::in_doubt);
         Self::at(address, why, fate, Symptom::PortClosed)
     }
 
     /// A successful response of the HTTP port is not what the route promises.
-    pub(super) fn unreadable(address: &str, method: &Method, why: impl Display) -> Self {
+    pub(super) fn unreadable(address: &str, is_change: bool, why: impl Display) -> Self {
         let symptom = Symptom::Reply { code: None, http_status: None };
-        Self::at(address, why, Fate::in_doubt(method != Method::GET), symptom)
+        Self::at(address, why, Fate::in_doubt(is_change), symptom)
     }
 
     /// Classifies an error response of the HTTP port.
-    pub(crate) fn of_response(address: &str, method: &Method, response: &HttpResponse) -> Self {
+    pub(crate) fn of_response(address: &str, is_change: bool, response: &HttpResponse) -> Self {
         let fate = match (response.status, response.error_code) {
             (_, Some(ErrorCode::OutcomeUnknown)) => Fate::OutcomeUnknown,
             // A proxy has lost the node's response.
-            (StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT, None) => {
-                Fate::in_doubt(method != Method::GET)
-            }
+            (StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT, None) => Fate::in_doubt(is_change),
             (StatusCode::SERVICE_UNAVAILABLE, _) | (_, Some(ErrorCode::NoLeader)) => Fate::Unavailable,
             _ => Fate::Refused,
         };
@@ -141,9 +139,8 @@ mod tests {
         let unanswered = |code| CallError::unanswered("a:1", &RemotingCommand::request(code, 1), "").fate;
         assert_eq!(unanswered(request::PUT_KV_CONFIG), Fate::OutcomeUnknown);
         assert_eq!(unanswered(request::GET_KV_CONFIG), Fate::Unavailable);
-        let fates = [None, Some(&Method::GET), Some(&Method::POST), Some(&Method::DELETE)]
-            .map(|sent| CallError::no_response("a:1", sent, "").fate);
-        assert_eq!(fates, [Fate::NotSent, Fate::Unavailable, Fate::OutcomeUnknown, Fate::OutcomeUnknown]);
+        let fates = [None, Some(false), Some(true)].map(|sent| CallError::no_response("a:1", sent, "").fate);
+        assert_eq!(fates, [Fate::NotSent, Fate::Unavailable, Fate::OutcomeUnknown]);
     }
 
     #[test]
@@ -163,7 +160,7 @@ mod tests {
                 changed: None,
                 body: String::new(),
             };
-            assert_eq!(CallError::of_response("a:1", &Method::POST, &response).fate, fate, "{status}");
+            assert_eq!(CallError::of_response("a:1", true, &response).fate, fate, "{status}");
         }
     }
 }

@@ -34,7 +34,7 @@ pub(crate) fn result<T: DeserializeOwned>(
     response: &HttpResponse,
 ) -> Result<T, CallError> {
     if response.status != StatusCode::OK {
-        return Err(CallError::of_response(address, &request.method, response));
+        return Err(CallError::of_response(address, request.is_change(), response));
     }
     parse(address, request, response.body.as_bytes())
 }
@@ -43,13 +43,13 @@ pub(crate) fn result<T: DeserializeOwned>(
 pub(crate) async fn send<T>(
     address: &str,
     identity: &Identity,
-    api::Request { method, target, body, .. }: &api::Request<T>,
+    asked @ api::Request { method, target, body, .. }: &api::Request<T>,
     timeout: Duration,
 ) -> Result<HttpResponse, CallError> {
     let mut sent = None;
     let exchange = async {
         let stream = connect(address, identity).await?;
-        sent = Some(method);
+        sent = Some(asked.is_change());
         let (response, _connection) =
             request(stream, identity, address, method.clone(), target, body.clone()).await?;
         collect(response).await
@@ -67,7 +67,7 @@ pub(crate) fn parse<T: DeserializeOwned>(
     serde_json::from_slice(body).map_err(|error| {
         CallError::unreadable(
             address,
-            &request.method,
+            request.is_change(),
             format!("unexpected response to {}: {error}", request.target),
         )
     })
@@ -161,5 +161,27 @@ impl Download {
     pub(crate) async fn chunk(&mut self) -> Result<Option<Bytes>, String> {
         let frame = within(self.timeout, async { Ok(self.response.frame().await.transpose()?) }).await?;
         Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::error::Fate;
+
+    #[tokio::test]
+    async fn unanswered_check_for_lockouts_has_changed_nothing() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (address, identity) = (listener.local_addr().unwrap().to_string(), Identity::default());
+        let fate = async |request: api::Request<_>| {
+            let hang_up = async { drop(listener.accept().await) };
+            let (sent, ()) =
+                tokio::join!(send(&address, &identity, &request, Duration::from_secs(60)), hang_up);
+            sent.err().unwrap().fate
+        };
+        let setting = || serde_json::from_str(r#"{"name":"aclMode","value":"enforce"}"#).unwrap();
+        let query = api::LockoutsQuery { of: api::AccessChange::Setting(setting()), after: None };
+        assert_eq!(fate(api::routes::LOCKOUTS.request(&query).raw()).await, Fate::Unavailable);
+        assert_eq!(fate(api::routes::SET_ACCESS.request(&setting()).raw()).await, Fate::OutcomeUnknown);
     }
 }

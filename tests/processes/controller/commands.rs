@@ -42,9 +42,13 @@ async fn status_shows_the_lag_and_elect_switches_over_within_the_set() {
     assert_eq!(state(&node).await, State::new(Some(1), 1, &[1, 2], 3));
 
     // Without a fence, the route answers at once.
-    let printed =
-        crate::compatibility::http::json(&node, "POST", "/api/v1/controller/elect", r#"{"broker":"g","fence":false}"#)
-            .to_string();
+    let printed = crate::compatibility::http::json(
+        &node,
+        "POST",
+        "/api/v1/controller/elect",
+        r#"{"broker":"g","fence":false}"#,
+    )
+    .to_string();
     assert!(printed.contains("epoch 2: an operator asked for a switchover"), "{printed}");
     assert_eq!(master.notice(2).await, State::new(Some(2), 2, &[2], 4));
 }

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 const FORMER: ClusterVersion = ClusterVersion::OLDEST_PEER;
 const NEXT: ClusterVersion = ClusterVersion::KNOWN;
 /// The highest cluster version that has fixtures.
-const NEWEST_FIXTURE: u8 = 10;
+const NEWEST_FIXTURE: u8 = 11;
 
 fn command(change: Change) -> Command {
     Command { origin: Origin::default(), change }
@@ -348,7 +348,8 @@ fn assert_history_sections(table: &RouteInfo, version: u8) {
         7 => (14, 8),
         8 => (15, 11),
         9 => (16, 15),
-        _ => (24, 15),
+        10 => (24, 15),
+        _ => (26, 15),
     };
     let events = |section| table.history_section(section).map(|record| &record.event);
     assert_eq!((events(Section::Admin).count(), events(Section::Removals).count()), expected);
@@ -447,9 +448,12 @@ fn assert_admin_state(table: &RouteInfo, version: u8) {
             user.secrets.iter().map(|secret| str::from_utf8(secret.expose()).unwrap()).collect::<Vec<_>>(),
         )
     });
+    // Version 11 replaces Bob in the snapshot, and Alice in the log.
+    let (alice, bob) =
+        if version >= 11 { (Role::Operator, Role::Admin) } else { (Role::Admin, Role::Broker) };
     let expected = [
-        ("alice", Role::Admin, vec!["fixture-one", "fixture-two"]),
-        ("bob", Role::Broker, vec!["fixture-three"]),
+        ("alice", alice, vec!["fixture-one", "fixture-two"]),
+        ("bob", bob, vec!["fixture-three"]),
         ("olga", Role::Operator, vec!["fixture-olga"]),
         ("pete", Role::Operator, vec!["fixture-pete"]),
     ];

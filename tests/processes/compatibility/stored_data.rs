@@ -101,6 +101,14 @@ fn directory_and_backup_of_version_10_are_served_with_their_access_settings() {
     });
 }
 
+#[test]
+fn directory_and_backup_of_version_11_are_served_with_their_replaced_users() {
+    serve_directory_and_backup(11, "fda2eb15494435ee9449a71336422ba2", |node, _| {
+        let users = get(node, "users");
+        assert_eq!([&users[0]["role"], &users[1]["role"]], ["operator", "admin"], "{users}");
+    });
+}
+
 /// The fixture is that of node 3 after `replaceLostData`. The node does not start, as it would call its former peers.
 #[test]
 fn directory_of_a_node_that_has_replaced_itself_keeps_its_id() {
